@@ -24,7 +24,7 @@ pub fn tests() -> Vec<Test> {
         test!(Quick, ddl_that_fails_on_a_later_node),
         test!(Quick, toi_that_fails_in_the_middle),
         test!(Quick, conversion_window),
-        test!(Full, a_window_that_a_node_has_lost_is_opened_again),
+        test!(Long, a_window_that_a_node_has_lost_is_opened_again),
         test!(Quick, a_value_that_does_not_fit_stops_the_roll),
         test!(Full, a_question_to_the_rows_that_does_not_end_stops_the_roll),
         test!(Full, the_rows_are_asked_before_a_later_pass),

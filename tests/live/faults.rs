@@ -26,16 +26,16 @@ pub fn tests() -> Vec<Test> {
     vec![
         test!(Full, the_node_under_ddl_is_killed),
         test!(Long, another_node_is_killed),
-        test!(Full, stopped_while_another_node_is_down),
+        test!(Long, stopped_while_another_node_is_down),
         test!(Long, a_full_state_transfer_during_the_roll),
-        test!(Full, the_balancer_is_gone),
-        test!(Full, the_network_is_cut_and_slow),
-        test!(Full, a_node_is_gone_for_good),
-        test!(Full, a_node_that_was_left_out_is_back_too_early),
+        test!(Long, the_balancer_is_gone),
+        test!(Long, the_network_is_cut_and_slow),
+        test!(Long, a_node_is_gone_for_good),
+        test!(Long, a_node_that_was_left_out_is_back_too_early),
         test!(Full, the_disk_is_full_on_one_node),
         test!(Full, a_second_tool_and_a_person),
         test!(Full, rsu_that_does_not_begin_is_caught),
-        test!(Full, the_holder_is_frozen_and_woken),
+        test!(Long, the_holder_is_frozen_and_woken),
     ]
 }
 

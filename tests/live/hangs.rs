@@ -26,7 +26,7 @@ const TABLES: &str = "create table parent (id int primary key, n int); \
 pub fn tests() -> Vec<Test> {
     vec![
         test!(Quick, apply_and_status_name_the_stuck_node),
-        test!(Full, migrate_names_two_stuck_nodes),
+        test!(Long, migrate_names_two_stuck_nodes),
         test!(Full, warnings_are_printed_without_a_question),
     ]
 }

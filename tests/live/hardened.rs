@@ -13,9 +13,9 @@ use crate::support::{Test, database, measured, schema_with, until_status};
 /// The tests of this area.
 pub fn tests() -> Vec<Test> {
     vec![
-        test!(Full, quorum_is_lost_while_the_ddl_ends),
-        test!(Full, a_node_that_was_cut_off_gets_no_clients),
-        test!(Full, the_journals_node_is_frozen),
+        test!(Long, quorum_is_lost_while_the_ddl_ends),
+        test!(Long, a_node_that_was_cut_off_gets_no_clients),
+        test!(Long, the_journals_node_is_frozen),
         test!(Full, a_key_is_made_anew),
         test!(Full, the_journal_is_dropped),
         test!(Full, somebody_changes_the_table_between_statements),

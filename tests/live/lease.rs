@@ -19,11 +19,11 @@ use crate::support::{Test, measured, program, schema, schema_with, until};
 /// The tests of this area.
 pub fn tests() -> Vec<Test> {
     vec![
-        test!(Full, one_of_two_rivals_wins),
+        test!(Long, one_of_two_rivals_wins),
         test!(Full, one_of_two_that_have_seen_the_same_wins),
         test!(Full, lock_passes_on_exit_codes_and_signals),
         test!(Full, a_frozen_holder_loses_it_and_ends_its_command),
-        test!(Full, many_at_once_make_the_journal),
+        test!(Long, many_at_once_make_the_journal),
         test!(Quick, the_journal_is_made_after_a_burst_of_aborts),
         test!(Quick, a_killed_holder_is_followed_at_once),
     ]

@@ -13,7 +13,7 @@ use crate::support::{Test, database, schema_with, shared, until};
 
 pub fn tests() -> Vec<Test> {
     vec![
-        test!(Full, values_end_as_alter_table_leaves_them),
+        test!(Long, values_end_as_alter_table_leaves_them),
         test!(Full, the_migrations_settings_decide_on_the_values),
         test!(Quick, no_write_is_lost_however_often_the_tool_is_killed),
     ]

@@ -13,7 +13,7 @@ use Given::{AllServe, Applied, Hurry, NoTriggers, OnAllNodes, OnSecondNode, Usua
 use Way::{Add, Everywhere, Plain, Repair, Write};
 
 pub fn tests() -> Vec<Test> {
-    vec![test!(Offline, the_manual_lists_no_other), test!(Full, each_leads_on)]
+    vec![test!(Offline, the_manual_lists_no_other), test!(Long, each_leads_on)]
 }
 
 const TABLES: &str = "

@@ -9,7 +9,7 @@ use crate::support::{Ran, Shared, Test, all_caught_up, database, program, schema
 
 pub fn tests() -> Vec<Test> {
     vec![
-        test!(Full, a_migration_runs_as_it_was_written),
+        test!(Long, a_migration_runs_as_it_was_written),
         test!(Quick, each_row_changes_once_however_often_the_tool_is_killed),
         test!(Quick, a_refused_row_change_leaves_nothing),
         test!(Long, clients_that_write_meanwhile_lose_nothing),

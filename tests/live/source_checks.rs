@@ -13,7 +13,7 @@ pub fn tests() -> Vec<Test> {
     vec![
         test!(Quick, a_replayed_backfill_is_computed_again),
         test!(Quick, what_clients_may_write_is_no_difference),
-        test!(Full, moved_columns_are_computed_again),
+        test!(Long, moved_columns_are_computed_again),
         test!(Quick, a_fenced_source_is_compared_with_its_start),
         test!(Quick, a_kept_table_is_compared_before_it_is_swapped_back),
     ]

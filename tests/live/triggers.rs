@@ -14,7 +14,7 @@ use crate::support::{Test, all_caught_up, database, schema_with, until};
 /// The tests of this area.
 pub fn tests() -> Vec<Test> {
     vec![
-        test!(Full, come_and_go_under_load),
+        test!(Long, come_and_go_under_load),
         test!(Full, a_killed_run_is_finished),
         test!(Quick, a_forgotten_name_is_no_obstacle),
     ]

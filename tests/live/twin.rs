@@ -10,7 +10,7 @@ pub fn tests() -> Vec<Test> {
     vec![
         test!(Full, the_server_speaks_before_anything_runs),
         test!(Quick, what_a_killed_plan_left_is_dropped),
-        test!(Full, names_are_found_without_case),
+        test!(Long, names_are_found_without_case),
         test!(Quick, a_new_database_has_its_character_set),
     ]
 }

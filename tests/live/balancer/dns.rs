@@ -13,7 +13,7 @@ use super::{drain, fleet, reload, settings, unix};
 use crate::support::{Test, until};
 
 pub fn tests() -> Vec<Test> {
-    vec![test!(Full, haproxy_whose_servers_come_from_dns)]
+    vec![test!(Long, haproxy_whose_servers_come_from_dns)]
 }
 
 const SRV: u8 = 33;

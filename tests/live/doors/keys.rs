@@ -41,7 +41,7 @@ pub fn tests() -> Vec<Test> {
         test(Tier::Long, OLDEST),
         test(Tier::Long, "10.5.29"),
         test(Tier::Long, servers::OLDER),
-        test(Tier::Full, servers::NEWER),
+        test(Tier::Long, servers::NEWER),
         test(Tier::Full, servers::NEXT_SERIES),
         test(Tier::Long, "11.8.10"),
     ]

@@ -11,9 +11,9 @@ use crate::support::{Test, schema_with};
 
 pub fn tests() -> Vec<Test> {
     vec![
-        test!(Full, a_hotfix_passes_a_run_that_waits_for_its_window),
+        test!(Long, a_hotfix_passes_a_run_that_waits_for_its_window),
         test!(Full, the_waiting_run_is_killed_meanwhile),
-        test!(Full, requests_reach_a_run_that_is_slow_to_take_its_lease_back),
+        test!(Long, requests_reach_a_run_that_is_slow_to_take_its_lease_back),
     ]
 }
 

@@ -10,7 +10,7 @@ use crate::support::Test;
 
 pub fn tests() -> Vec<Test> {
     vec![
-        test!(Full, a_late_swap_changes_nothing),
+        test!(Long, a_late_swap_changes_nothing),
         test!(Long, forget_names_a_trigger_that_went_with_the_leftovers),
         test!(Full, purge_gives_a_child_its_parent_back),
     ]

@@ -12,7 +12,7 @@ use crate::support::{Test, measured};
 
 pub fn tests() -> Vec<Test> {
     vec![
-        test!(Full, a_copy_waits_for_a_node_that_is_away),
+        test!(Long, a_copy_waits_for_a_node_that_is_away),
         test!(Long, a_copy_that_stops_stays_open_until_its_cascade_is_gone),
         test!(Long, a_copy_waits_for_a_backup_that_desyncs),
         test!(Long, a_silent_node_does_not_slow_a_copy),

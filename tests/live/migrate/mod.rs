@@ -32,14 +32,14 @@ pub fn tests() -> Vec<Test> {
         test!(Quick, refusals_are_errors_that_a_server_could_give),
         test!(Quick, a_command_that_was_killed_goes_on),
         test!(Quick, what_somebody_has_cleaned_up_runs_again),
-        test!(Full, two_at_once_wait_for_each_other),
-        test!(Full, killed_again_and_again_a_history_ends_once),
+        test!(Long, two_at_once_wait_for_each_other),
+        test!(Long, killed_again_and_again_a_history_ends_once),
         test!(Full, clients_get_what_a_node_would_give_them),
         test!(Quick, a_service_takes_several_clients),
         test!(Full, what_was_rolled_back_is_not_done_twice),
         test!(Quick, what_was_refused_half_way_goes_on_there),
-        test!(Full, no_committed_chunk_runs_again),
-        test!(Full, a_change_of_rows_that_loses_against_clients_goes_on),
+        test!(Long, no_committed_chunk_runs_again),
+        test!(Long, a_change_of_rows_that_loses_against_clients_goes_on),
     ]);
     tests
 }

@@ -11,7 +11,7 @@ use crate::support::{BINARY, Ran, Test, database, schema, shared};
 pub fn tests() -> Vec<Test> {
     vec![
         test!(Quick, an_answer_holds_for_one_statement),
-        test!(Full, a_primary_key_is_put_back),
+        test!(Long, a_primary_key_is_put_back),
         test!(Quick, a_second_command_answers),
         test!(Full, the_terminal_is_asked),
         test!(Quick, a_dry_run_asks_all_and_changes_nothing),

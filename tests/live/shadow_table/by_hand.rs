@@ -19,7 +19,7 @@ pub fn tests() -> Vec<Test> {
         test!(Long, around_the_swap_under_writes),
         test!(Long, a_large_table_and_a_kept_one),
         test!(Full, pasted_into_one_client),
-        test!(Full, the_other_methods),
+        test!(Long, the_other_methods),
     ]
 }
 

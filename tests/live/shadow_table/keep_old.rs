@@ -20,12 +20,12 @@ pub fn tests() -> Vec<Test> {
         test!(Quick, a_family_is_swapped_back_under_writes),
         test!(Search, resumed_after_a_kill_at_every_step),
         test!(Search, aborted_after_a_kill_at_every_step),
-        test!(Full, a_write_that_does_not_fit_ends_it),
-        test!(Full, no_write_is_lost_during_the_swap_back),
-        test!(Full, what_has_expired_is_dropped),
+        test!(Long, a_write_that_does_not_fit_ends_it),
+        test!(Long, no_write_is_lost_during_the_swap_back),
+        test!(Long, what_has_expired_is_dropped),
         test!(Full, a_later_change_asks_first),
-        test!(Full, a_replica_follows),
-        test!(Full, a_large_replaced_table_is_left_to_purge),
+        test!(Long, a_replica_follows),
+        test!(Long, a_large_replaced_table_is_left_to_purge),
         test!(Script, benchmark),
     ]
 }

@@ -15,7 +15,7 @@ use crate::support::{Test, caught_up, schema, shared};
 
 pub fn tests() -> Vec<Test> {
     vec![
-        test!(Full, equal_rows_stay_as_many),
+        test!(Long, equal_rows_stay_as_many),
         test!(Full, the_rows_choose_the_index),
         test!(Full, the_ids_must_suffice),
     ]

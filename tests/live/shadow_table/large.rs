@@ -19,7 +19,7 @@ pub fn tests() -> Vec<Test> {
         test!(Quick, errors_are_retried_or_keep_the_copy),
         test!(Quick, the_proof_repairs_or_refuses_a_range),
         test!(Full, an_odd_value_keeps_the_copy),
-        test!(Full, chunks_follow_a_descending_key),
+        test!(Long, chunks_follow_a_descending_key),
         test!(Full, a_slow_journal_shrinks_no_range),
         test!(Full, sigterm_keeps_the_work),
         test!(Full, a_roll_builds_the_indexes),

@@ -14,7 +14,7 @@ pub fn tests() -> Vec<Test> {
     vec![
         test!(Full, are_chosen_beyond_the_buffer_pool),
         test!(Full, stay_as_a_saved_plan_has_them),
-        test!(Full, are_read_before_the_swap),
+        test!(Long, are_read_before_the_swap),
         test!(Full, need_room_in_tmpdir),
         test!(Long, a_replica_may_still_build_them),
     ]

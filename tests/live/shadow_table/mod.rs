@@ -35,7 +35,7 @@ pub fn tests() -> Vec<Test> {
         test!(Long, updates_of_connected_tables_do_not_hang_the_cluster),
         test!(Quick, nothing_is_cut_and_no_id_comes_twice),
         test!(Full, cascades_within_a_table_whose_key_changes),
-        test!(Full, the_advised_migration_widens_a_family),
+        test!(Long, the_advised_migration_widens_a_family),
         test!(Full, truncated_rows_do_not_come_back),
         test!(Quick, a_row_written_after_the_plan_is_checked),
         test!(Quick, a_row_mirrored_just_before_its_chunk),

@@ -15,7 +15,7 @@ const ROWS: u64 = 3_000;
 
 pub fn tests() -> Vec<Test> {
     vec![
-        test!(Full, each_method_with_one_writer_a_pool_and_an_exporter),
+        test!(Long, each_method_with_one_writer_a_pool_and_an_exporter),
         test!(Long, each_method_with_read_only_standbys),
         test!(Long, each_method_with_lower_case_names),
         test!(Long, each_method_without_a_balancer_or_a_binlog),

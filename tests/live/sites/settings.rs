@@ -15,8 +15,8 @@ pub fn tests() -> Vec<Test> {
         test!(Long, each_method_where_a_primary_key_is_required),
         test!(Full, truncate_where_a_primary_key_is_required),
         test!(Quick, leftovers_are_named_and_purged),
-        test!(Full, an_account_without_read_only_admin_needs_only_the_writer),
-        test!(Full, a_node_that_restarts_in_a_conversion_window_rejoins_as_advised),
+        test!(Long, an_account_without_read_only_admin_needs_only_the_writer),
+        test!(Long, a_node_that_restarts_in_a_conversion_window_rejoins_as_advised),
     ]
 }
 

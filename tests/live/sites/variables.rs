@@ -10,7 +10,7 @@ use crate::servers::{NEXT_SERIES, fetched};
 use crate::support::{Test, shared};
 
 pub fn tests() -> Vec<Test> {
-    vec![test!(Quick, are_all_listed), test!(Full, of_the_next_series)]
+    vec![test!(Quick, are_all_listed), test!(Long, of_the_next_series)]
 }
 
 async fn of_the_next_series() -> Result<Completion, Error> {

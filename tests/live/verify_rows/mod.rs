@@ -22,7 +22,7 @@ use crate::support::{Ran, Test, database, program, schema, schema_with, shared, 
 /// The tests of this area.
 pub fn tests() -> Vec<Test> {
     vec![
-        test!(Full, every_type_and_key_is_found_and_repaired),
+        test!(Long, every_type_and_key_is_found_and_repaired),
         test!(Quick, swapped_unique_values_are_repaired_in_one_transaction),
         test!(Quick, indexes::an_index_that_lacks_rows_is_found),
         test!(Long, indexes::indexes_of_every_kind_raise_no_alarm_under_writes),
