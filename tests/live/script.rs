@@ -17,6 +17,7 @@ pub fn tests() -> Vec<Test> {
         test!(Full, rsu),
         test!(Full, shadow_column),
         test!(Full, shadow_table),
+        test!(Full, large_table_with_a_trigger),
         test!(Full, objects_of_a_stopped_copy),
     ];
     for change in include_str!("../../fixtures/hard/changes.sql").split("\n\n") {
@@ -98,7 +99,12 @@ async fn compare(sandbox: &Sandbox, config: &Path, method: &str, sql: &str) -> R
             if about.contains("(TOI)") && !about.contains(&format!("from {name}.")) {
                 continue;
             }
-            if about.contains("Known later") {
+            if about.contains("Known later: A PRECEDES clause") {
+                let order = Regex::new(r"/\*\*/PRECEDES `\w+`").unwrap();
+                assert_eq!(sent.next().map(|it| order.replace(it, "")), Some(sql.into()), "on {name}, of\n{printed}");
+            } else if about.contains("Known later: Whether it must name") {
+                assert!(sent.next().is_some_and(|it| it.contains(&sql)), "{sql} on {name}, of\n{printed}");
+            } else if about.contains("Known later") {
                 let pattern = Regex::new(&format!("^{}$", regex::escape(&sql).replace(r"\?", ".*"))).unwrap();
                 // Dropping a foreign key renews the statistics that a test has invented.
                 if about.contains("dropped at once") {
@@ -151,6 +157,23 @@ async fn shadow_table() -> Result<(), Error> {
     for text in [recorded, schema(&sandbox, &["report"]).expect_code(0).stdout] {
         assert!(text.contains("TRIGGER orders_audit") && text.contains("ALTER TABLE `script`.`item`"), "{text}");
     }
+    Ok(())
+}
+
+/// The watch goes before the table's own trigger, and the old table's files are deleted after its trigger has moved.
+async fn large_table_with_a_trigger() -> Result<(), Error> {
+    const TRIGGER: &str = "ALTER TABLE alone STATS_AUTO_RECALC = 0; \
+        CREATE TRIGGER alone_audit AFTER UPDATE ON alone FOR EACH ROW INSERT INTO audit (what) VALUES (NEW.a)";
+    let sandbox = shared().await;
+    let config = quick_config(&sandbox);
+    tables(&sandbox).await?;
+    sandbox.nodes()[0].execute_in("script", TRIGGER).await?;
+    claim_size(&sandbox, "script", "alone", 5_000_000, 30_000).await?;
+    let recorded = compare(&sandbox, config.path(), "shadow-table", "ALTER TABLE alone MODIFY a BIGINT").await?;
+    assert!(recorded.contains("galera_schema_shadow_discarded_at_"), "{recorded}");
+    let backfill = "UPDATE alone SET a = 0 WHERE a IS NULL; ALTER TABLE alone MODIFY a BIGINT NOT NULL";
+    let recorded = compare(&sandbox, config.path(), "auto", backfill).await?;
+    assert!(recorded.contains("PRECEDES `alone_audit`"), "{recorded}");
     Ok(())
 }
 

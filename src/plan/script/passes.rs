@@ -10,7 +10,7 @@ use crate::plan::{
     GUARD_PREFIX, GuardObject, PassStep, Plan, PlannedStatement, SWAP_BACK_TABLE_PREFIX, ShadowColumn,
     WRITTEN_KEYS_TABLE, may_insert_rows,
 };
-use crate::sql::{Dialect, SessionSetup, TableName, dialect_after, quote_account, quote_name, quote_text};
+use crate::sql::{Dialect, SessionSetup, TableName, dialect_after, quote_account, quote_name, quote_text, tokens};
 
 /// The script of a plan that still has its secrets. Without a `graph`, no statement names its connected tables.
 pub(crate) fn script(plan: &Plan, graph: Option<TableGraph>) -> Vec<ScriptLine> {
@@ -43,6 +43,8 @@ pub(crate) fn empty_trigger_statement(trigger: &str, table: &str) -> String {
 
 /// The body that a trigger may get just before it is dropped. After a kill, such a trigger counts as gone.
 pub(crate) const EMPTY_TRIGGER_BODY: &str = "BEGIN END";
+
+const AFTER_EVENTS: [&str; 3] = ["AFTER INSERT ON", "AFTER UPDATE ON", "AFTER DELETE ON"];
 
 struct Script<'a> {
     plan: &'a Plan,
@@ -185,7 +187,10 @@ impl Script<'_> {
                 let line = ScriptLine { route: Route::Local, ..line };
                 self.add(line.with_run_time_note("Unless it names a DEFINER, the run adds its own account."));
             }
-            _ if statement.drops_node_by_node() => self.drop_node_by_node(line, false),
+            _ if statement.drops_node_by_node() => {
+                self.rename_away(line, false);
+                self.drop_renamed();
+            }
             (Kind::CreateTable, _) if may_insert_rows(&statement.source.sql, self.dialect).is_some() => {
                 let line = line.with_run_time_note(
                     "Whether more statements must give its columns the same defaults on all nodes.",
@@ -196,11 +201,15 @@ impl Script<'_> {
         }
     }
 
-    fn drop_node_by_node(&mut self, line: ScriptLine, is_own: bool) {
+    /// Lists the DROP of a large table as the RENAME that stands for it in TOI. [`Self::drop_renamed`] must follow.
+    fn rename_away(&mut self, drop: ScriptLine, is_own: bool) {
+        let later = "The number in the table's new name. With under 16 MB by then, it may be dropped at once.";
+        self.add_spelled(drop.with_run_time_note(later), is_own, true);
+    }
+
+    fn drop_renamed(&mut self) {
         let sql = format!("DROP TABLE IF EXISTS ?.`{AWAITING_DROP_PREFIX}?`");
         let drop = ScriptLine::new(Route::Local, "Deletes the files without a stall.", &sql);
-        let later = "The number in the table's new name. With under 16 MB by then, it may be dropped at once.";
-        self.add_spelled(line.with_run_time_note(later), is_own, true);
         self.lines.push(drop.with_run_time_note("That name."));
     }
 
@@ -247,29 +256,42 @@ impl Script<'_> {
         let copied = statement.shadow_tables().iter().filter(|it| large.contains(&it.table));
         let large_drops =
             Vec::from_iter(copied.map(|it| format!("DROP TABLE IF EXISTS {}", it.swap_evidence_table().quoted())));
+        let mut has_renamed_away = false;
         for mut line in statement.rehearsal.swap.iter().cloned() {
             if line.sql.starts_with(&mirror) {
                 line.sql = self.mirror_as_in_run(line.sql, statement.index);
             }
             line.why = format!("Statement {}. {}", statement.index, line.why);
             if large_drops.contains(&line.sql) {
-                self.drop_node_by_node(line, true);
+                self.rename_away(line, true);
+                has_renamed_away = true;
+            } else if has_renamed_away && line.sql.starts_with("DROP TABLE") {
+                self.add(
+                    line.with_run_time_note("Whether it must name the old table, whose triggers may still use it."),
+                );
             } else {
                 self.add(line);
             }
+        }
+        // Deleting files takes long, so the run does it after the rest of the clean-up.
+        if has_renamed_away {
+            self.drop_renamed();
         }
     }
 
     /// A rehearsal makes a `mirror` trigger with its own account, and on a table that has no watch to precede.
     fn mirror_as_in_run(&self, mut mirror: String, index: usize) -> String {
         let ending_later = self.plan.statements.iter().filter(|it| it.index >= index).flat_map(|it| &it.watches);
-        for watch in ending_later.filter(|it| it.from <= index) {
-            for event in ["AFTER INSERT ON", "AFTER UPDATE ON", "AFTER DELETE ON"] {
-                let Some(first) = watch.triggers.iter().find(|it| it.create.contains(event)) else { continue };
-                let head = format!("{event} {} FOR EACH ROW", quote_name(&watch.table.table));
-                let ordered = format!("{head}/**/PRECEDES {} ", quote_name(&first.name));
-                mirror = mirror.replacen(&format!("{head} "), &ordered, 1);
-            }
+        let watches = ending_later.filter(|it| it.from <= index);
+        let first = watches.flat_map(|watch| AFTER_EVENTS.map(|event| (watch, event))).find_map(|(watch, event)| {
+            let trigger = watch.triggers.iter().find(|it| it.create.contains(event))?;
+            let head = format!("{event} {} FOR EACH ROW", quote_name(&watch.table.table));
+            Some((&trigger.name, mirror.find(&head)? + head.len()))
+        });
+        let body = tokens(&mirror, self.dialect).into_iter().find(|token| token.is_word(&mirror, "BEGIN"));
+        // The watch precedes the application's triggers, so it replaces the one that the rehearsal may have named.
+        if let (Some((name, head_end)), Some(body)) = (first, body) {
+            mirror.replace_range(head_end..body.span.start as usize, &format!("/**/PRECEDES {} ", quote_name(name)));
         }
         match &self.plan.policy.definer {
             Some(definer) => mirror.replacen("TRIGGER", &format!("DEFINER = {} TRIGGER", quote_account(definer)), 1),
@@ -278,15 +300,30 @@ impl Script<'_> {
     }
 
     fn create(&mut self, route: Route, why: &str, setup: &SessionSetup, objects: &[GuardObject]) {
-        for object in objects {
-            self.add(ScriptLine::new(route, why, &object.create).with_setup(setup));
-        }
+        const ORDER_NOTE: &str = "A PRECEDES clause, if the table has an AFTER trigger of its own for this event.";
+        // All lines are made first, because the graph follows each line that is added.
+        let lines = Vec::from_iter(objects.iter().map(|object| {
+            let line = ScriptLine::new(route, why, &object.create).with_setup(setup);
+            if self.may_precede_another(object) { line.with_run_time_note(ORDER_NOTE) } else { line }
+        }));
+        lines.into_iter().for_each(|line| self.add(line));
+    }
+
+    /// Whether this is an AFTER trigger on a table that has triggers already. The run puts it before the application's.
+    fn may_precede_another(&self, object: &GuardObject) -> bool {
+        let has_triggers = |table| self.graph.as_ref().is_some_and(|it| it.has_triggers(&it.server.fold(table)));
+        AFTER_EVENTS.iter().any(|event| object.create.contains(event))
+            && self.table_of(object).is_some_and(has_triggers)
+    }
+
+    fn table_of(&self, trigger: &GuardObject) -> Option<TableName> {
+        let tree = parse(&trigger.create, self.dialect);
+        tree.objects.get(1).map(|table| TableName::new(&trigger.database, &table.name.value))
     }
 
     fn drop_triggers<'t>(&mut self, why: &str, triggers: impl Iterator<Item = &'t GuardObject>) {
         for trigger in triggers {
-            let tree = parse(&trigger.create, self.dialect);
-            let table = tree.objects.get(1).map(|it| TableName::new(&trigger.database, &it.name.value).quoted());
+            let table = self.table_of(trigger).map(|table| table.quoted());
             self.drop_trigger(why, &TableName::new(&trigger.database, &trigger.name), table.as_deref().unwrap_or("?"));
         }
     }
