@@ -533,7 +533,7 @@ async fn globals_of_the_server_change_nothing() -> Result<(), Error> {
         }
     }
     let sql = "alter table `re.glob`.`t``t` add index ib (b) comment 'say \"it\" with a \\'";
-    let mut run = Running::in_step(config.path(), &["apply", "--method", "rsu", "-e", sql]);
+    let mut run = Running::in_step(config.path(), &["apply", "--method", "rsu", "--accept", "purge-stops", "-e", sql]);
     let proven = run.lines.by_ref().map_while(Result::ok).find(|line| line.contains("\"kind\":\"rsu_proven\""));
     assert!(proven.is_some_and(|line| line.contains("\"gated\":true")), "RSU is proven at the gate");
     assert!(run.until("ddl_started", 1));

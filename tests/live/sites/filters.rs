@@ -91,8 +91,8 @@ async fn each_method_once_they_pass_the_journal() -> Outcome {
     for change in &CHANGES {
         change.run(&sandbox, &Terms { database: Some("app"), ..Terms::default() }).await;
     }
-    sandbox.nodes()[0].execute_in("app", "ALTER TABLE kinds ADD code INT").await?;
-    // Its guards have a table in the journal's database.
+    sandbox.nodes()[0].execute_in("app", "ALTER TABLE kinds ADD code INT, ADD KEY (code)").await?;
+    // Its guards look rows up by that key, and have a table in the journal's database.
     let unique = ["apply", "--yes", "-D", "app", "--method", "rsu", "-e", "CREATE UNIQUE INDEX u ON kinds (code)"];
     schema(&sandbox.schema_toml(), &unique).await.expect_code(0);
     ends_well(&sandbox).await
