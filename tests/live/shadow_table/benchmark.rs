@@ -1,5 +1,6 @@
 //! What `tests/bench/large-table` measures. It asserts only that the results are right.
 
+use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -216,8 +217,10 @@ async fn observed(sandbox: &Sandbox, mut command: Command) -> Result<String, Str
     const OLDEST: &str = "SELECT MAX(TIMESTAMPDIFF(SECOND, trx_started, NOW())) FROM information_schema.innodb_trx JOIN \
                           information_schema.processlist ON id = trx_mysql_thread_id WHERE user = 'schema' AND \
                           IFNULL(info, '') NOT LIKE 'ALTER%NOCOPY'";
-    let output = tempfile::NamedTempFile::new().unwrap();
-    let mut child = command.stdin(Stdio::null()).stdout(output.reopen().unwrap()).spawn().unwrap();
+    let idle_before = idle_seconds();
+    let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().unwrap();
+    let lines = BufReader::new(child.stdout.take().unwrap()).lines();
+    let output = std::thread::spawn(|| Vec::from_iter(lines.map_while(Result::ok).map(|line| (line, idle_seconds()))));
     let (mut memory, mut oldest) = (String::new(), 0);
     while child.try_wait().unwrap().is_none() {
         let status = std::fs::read_to_string(format!("/proc/{}/status", child.id())).unwrap_or_default();
@@ -229,22 +232,39 @@ async fn observed(sandbox: &Sandbox, mut command: Command) -> Result<String, Str
         }
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
-    let output = std::fs::read_to_string(output).unwrap();
+    let output = output.join().unwrap();
     if !child.wait().unwrap().success() {
-        return Err(output);
+        return Err(String::from_iter(output.into_iter().map(|(line, _)| line + "\n")));
     }
-    let (mut last, mut silence, mut phase, mut seconds) = (0.0, 0.0, 0, [0.0; PHASES.len()]);
-    for event in output.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok()) {
-        let at = event["at"].as_f64().unwrap();
-        seconds[phase] += at - last;
-        (last, silence) = (at, f64::max(silence, at - last));
+    let idle = idle_seconds() - idle_before;
+    Ok(format!("memory {memory}, longest transaction {oldest} s, idle {idle:.0} s{}", phases(&output)))
+}
+
+/// Describes the phases of a run. Each line of its output comes with [`idle_seconds`] at that moment.
+fn phases(output: &[(String, f64)]) -> String {
+    let events = Vec::from_iter(output.iter().filter_map(|(line, idle)| Some((line.parse::<Value>().ok()?, *idle))));
+    let (mut silence, mut phase, mut totals) = (0.0, 0, [(0.0, 0.0); PHASES.len()]);
+    for ((event, idle), (next, next_idle)) in events.iter().zip(events.iter().skip(1)) {
         if event["scan"] != "preflight" {
             phase = PHASES.iter().position(|(kind, _)| event["kind"] == *kind).unwrap_or(phase);
         }
+        let seconds = next["at"].as_f64().unwrap() - event["at"].as_f64().unwrap();
+        silence = f64::max(silence, seconds);
+        totals[phase].0 += seconds;
+        totals[phase].1 += next_idle - idle;
     }
-    let phases = PHASES.iter().zip(seconds).filter(|(_, seconds)| *seconds > 0.0);
-    let phases = String::from_iter(phases.map(|((_, name), seconds)| format!("\n  {seconds:6.1} s {name}")));
-    Ok(format!("memory {memory}, longest transaction {oldest} s, longest silence {silence:.1} s{phases}"))
+    let seen = PHASES.iter().zip(totals).filter(|(_, (seconds, _))| *seconds > 0.0);
+    let lines = seen.map(|((_, name), (seconds, idle))| format!("\n  {seconds:6.1} s {name} (idle {idle:.1} s)"));
+    format!(", longest silence {silence:.1} s{}", String::from_iter(lines))
+}
+
+/// For how long the machine's average core has had nothing to run. Waiting for the disk counts.
+fn idle_seconds() -> f64 {
+    const TICKS_A_SECOND: f64 = 100.0;
+    let stat = std::fs::read_to_string("/proc/stat").unwrap();
+    let cores = stat.lines().filter(|line| line.starts_with("cpu")).count() - 1;
+    let idle_and_iowait = stat.split_whitespace().skip(4).take(2).map(|ticks| ticks.parse::<f64>().unwrap());
+    idle_and_iowait.sum::<f64>() / TICKS_A_SECOND / cores as f64
 }
 
 /// The event with which each phase begins. A proof first reports after a second.
