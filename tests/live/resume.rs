@@ -311,17 +311,13 @@ async fn toi_killed_and_aborted() -> Result<(), Error> {
         let mut run =
             Running::in_step(config.path(), &["apply", "--method", "toi", "--accept", "write-stall", "-e", &sql]);
         assert!(run.until("toi_sent", 1));
-        until("the statement runs", async || {
-            let running =
-                "select count(*) from information_schema.processlist where command = 'Query' and info like 'alter %'";
-            first.value(running).await.unwrap().as_deref() != Some("0")
-        })
-        .await;
+        let running = "select id from information_schema.processlist where command = 'Query' and info like 'alter %'";
+        until("the statement runs", async || first.value(running).await.unwrap().is_some()).await;
         run.signal(Signal::SIGKILL);
         run.end();
-        until("the first node has it", async || definition(first, "re_undo.t").await != before).await;
-        let others = definition(&sandbox.nodes()[1], "re_undo.t").await;
-        eprintln!("another node has it too: {}", others != before);
+        // DDL in TOI aborts a SHOW CREATE TABLE that is in its way, so the definition is read only afterwards.
+        until("the statement has ended", async || first.value(running).await.unwrap().is_none()).await;
+        assert_ne!(definition(first, "re_undo.t").await, before);
         // The way back drops a column, and somebody may have written to it.
         let ended = schema(config.path(), &[command, "--yes", "--format", "ndjson"]);
         eprintln!("toi killed, {command}: {}{}", ended.stdout, ended.stderr);

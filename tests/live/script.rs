@@ -79,6 +79,7 @@ async fn compare(sandbox: &Sandbox, config: &Path, method: &str, sql: &str) -> R
     let recorded = schema(sandbox, &["history", "-n", "1", "--format", "sql"]).expect_code(0).stdout;
     assert!(!recorded.contains(", begun\n"), "{recorded}");
     assert!(!printed.contains("hunter2") && !recorded.contains("hunter2"));
+    let order = Regex::new(r"/\*\*/PRECEDES `\w+`").unwrap();
     for node in sandbox.nodes() {
         let (name, mut conn) = (node.name(), node.connect().await?);
         conn.query_drop("SET GLOBAL general_log = 0, log_output = DEFAULT").await.unwrap();
@@ -100,7 +101,6 @@ async fn compare(sandbox: &Sandbox, config: &Path, method: &str, sql: &str) -> R
                 continue;
             }
             if about.contains("Known later: A PRECEDES clause") {
-                let order = Regex::new(r"/\*\*/PRECEDES `\w+`").unwrap();
                 assert_eq!(sent.next().map(|it| order.replace(it, "")), Some(sql.into()), "on {name}, of\n{printed}");
             } else if about.contains("Known later: Whether it must name") {
                 assert!(sent.next().is_some_and(|it| it.contains(&sql)), "{sql} on {name}, of\n{printed}");
