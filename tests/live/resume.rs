@@ -315,7 +315,7 @@ async fn toi_killed_and_aborted() -> Result<(), Error> {
         until("the statement runs", async || first.value(running).await.unwrap().is_some()).await;
         run.signal(Signal::SIGKILL);
         run.end();
-        // DDL in TOI aborts a SHOW CREATE TABLE that is in its way, so the definition is read only afterwards.
+        // DDL in TOI may abort a SHOW CREATE TABLE that is in its way, so the definition is read only afterwards.
         until("the statement has ended", async || first.value(running).await.unwrap().is_none()).await;
         assert_ne!(definition(first, "re_undo.t").await, before);
         // The way back drops a column, and somebody may have written to it.
