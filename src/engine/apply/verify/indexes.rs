@@ -89,7 +89,7 @@ async fn read_paused(
     let (tables, name) = (indexes_of_copy(cx.pass), cx.nodes.name(node));
     cx.report(Event::CheckingIndexes { text: format!("{READING_INDEXES_MESSAGE} on {name}") });
     // The pause empties the node's table cache.
-    for table in cx.plan.statements_of(cx.pass.number).iter().flat_map(|it| it.shadow_tables()) {
+    for table in cx.pass.statements().iter().flat_map(|it| it.shadow_tables()) {
         cx.nodes.reloads.add(table.table.clone(), [node]);
     }
     let (mut session, mut check) = (LockingSession::new(cx.nodes.session(node).await?), IndexCheck::default());
