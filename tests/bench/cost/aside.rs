@@ -10,7 +10,7 @@ use galera_schema::wsrep_status;
 use mysql_async::prelude::Queryable;
 
 use crate::load::Loaded;
-use crate::tool::SCHEMA;
+use crate::tool;
 
 /// The table that is planned for has so many megabytes.
 const MEGABYTES: u64 = 40;
@@ -119,7 +119,7 @@ async fn run(nodes: u8, clients: u32, kinds: &'static [Kind], rounds: usize) -> 
 async fn plan(sandbox: &Sandbox, options: &[&str]) {
     // The tool often has a machine of its own. Here its work must not take the processors from the servers.
     let mut command = Command::new("nice");
-    command.args(["-n", "19", SCHEMA]);
+    command.args(["-n", "19"]).arg(tool::schema());
     command.arg("--config").arg(sandbox.schema_toml()).args(["plan", "--database", "app"]).args(options);
     command.args(["-e", "ALTER TABLE orders ADD COLUMN x INT; ALTER TABLE orders ADD KEY state (state)"]);
     let mut plan = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("the program starts");

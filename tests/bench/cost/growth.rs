@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::load::Loaded;
 use crate::measure::{self, Bench, Measured, Way};
-use crate::tool::{self, Ran, SCHEMA};
+use crate::tool::{self, Ran};
 use crate::{Args, Grow, class};
 
 /// Everything that was measured.
@@ -185,7 +185,7 @@ fn median(mut once: impl FnMut() -> Ran) -> Ran {
 }
 
 fn schema(sandbox: &Sandbox, arguments: &[&str]) -> Ran {
-    let ran = tool::run(Command::new(SCHEMA).arg("--config").arg(sandbox.schema_toml()).args(arguments));
+    let ran = tool::run(Command::new(tool::schema()).arg("--config").arg(sandbox.schema_toml()).args(arguments));
     assert_eq!(ran.code, 0, "schema {arguments:?}: {}{}", ran.stdout, ran.stderr);
     ran
 }

@@ -7,7 +7,7 @@ use mysql_async::prelude::Queryable;
 use serde_json::Value;
 
 use crate::load::filled;
-use crate::tool::{self, SCHEMA};
+use crate::tool;
 
 /// A condition, and a change that has it.
 const CHANGES: [(&str, &str); 4] = [
@@ -30,7 +30,7 @@ pub async fn run(nodes: u8) {
     for (condition, change) in CHANGES {
         let tables = "CREATE OR REPLACE TABLE plain (id INT PRIMARY KEY, a INT, KEY (a)); CREATE OR REPLACE TABLE guarded LIKE plain";
         conn.query_drop(tables).await.unwrap();
-        let mut plan = Command::new(SCHEMA);
+        let mut plan = Command::new(tool::schema());
         plan.arg("--config").arg(sandbox.schema_toml()).args(["plan", "--method", "rsu", "--format", "json", "-e"]);
         let plan = tool::run(plan.arg(format!("ALTER TABLE app.guarded {change}")));
         let json: Value = serde_json::from_str(&plan.stdout).expect(&plan.stderr);

@@ -13,7 +13,7 @@ use serde_json::Value;
 use crate::apart::DdlThread;
 use crate::class::Class;
 use crate::forecast;
-use crate::tool::{self, SCHEMA};
+use crate::tool;
 
 /// How a class is done.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -226,7 +226,7 @@ impl Bench<'_> {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(file.path(), &class.sql).unwrap();
         let mut command = Command::new("chrt");
-        command.args([if self.apart { "--idle" } else { "--other" }, "0", SCHEMA]);
+        command.args([if self.apart { "--idle" } else { "--other" }, "0"]).arg(tool::schema());
         command.arg("--config").arg(self.sandbox.schema_toml()).args(["apply", "--yes", "--format", "ndjson"]);
         command.args(["--database", "app", "--method", method]).arg(file.path());
         let metrics = tempfile::Builder::new().suffix(".prom").tempfile().unwrap();

@@ -10,7 +10,7 @@ use galera_schema::sandbox::workload::{Window, Workload};
 use serde::{Deserialize, Serialize};
 
 use crate::load::{Loaded, ROW_BYTES, filled};
-use crate::tool::SCHEMA;
+use crate::tool;
 
 /// What came of it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -75,7 +75,7 @@ fn typical_gap(workload: &Workload, window: Window) -> f64 {
 const NEIGHBOURS: u64 = 800_000;
 
 fn start(sandbox: &Sandbox, arguments: &[&str]) -> Child {
-    let mut command = Command::new(SCHEMA);
+    let mut command = Command::new(tool::schema());
     command.arg("--config").arg(sandbox.schema_toml()).args(arguments).stdin(Stdio::null()).stdout(Stdio::null());
     command.spawn().expect("the program starts")
 }

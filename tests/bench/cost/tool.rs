@@ -4,8 +4,10 @@ use std::io::{BufRead, BufReader, Read};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-/// The tool as it was built beside this benchmark.
-pub const SCHEMA: &str = env!("CARGO_BIN_EXE_schema");
+/// The program to measure: the build that `SCHEMA_TEST_BINARY` names, or else the one built beside this benchmark.
+pub fn schema() -> String {
+    std::env::var("SCHEMA_TEST_BINARY").unwrap_or_else(|_| env!("CARGO_BIN_EXE_schema").to_owned())
+}
 
 /// What a program did.
 #[derive(Clone, Debug)]
