@@ -1,7 +1,7 @@
 //! A table before and after: what row replication makes of the two side by side.
 //!
-//! Measured on a live cluster (`tests/live/compat.rs`); what was not measured is taken from the
-//! server's source (section 4 there) and judged on the safe side.
+//! Measured on a live cluster (`tests/live/compat`); what was not measured is taken from the
+//! server's source and judged on the safe side.
 
 use super::guard::Guard;
 use super::sides::{Sides, UNTIL_ALL_CHANGED};

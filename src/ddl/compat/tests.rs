@@ -1,4 +1,4 @@
-//! Verdicts as measured, and rollbacks that lead back. `tests/live/compat.rs` replays rows on a real cluster.
+//! Verdicts as measured, and rollbacks that lead back. `tests/live/compat` replays rows on a real cluster.
 
 use super::{Rolling, rollback, rolling};
 use crate::ddl::model::{Catalog, Table};
