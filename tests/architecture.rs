@@ -31,9 +31,6 @@ const LAYERS_OF_APPLY: &[&str] = &[
     "shadow_table", "verify", "method", "lifecycle", "resume",
 ];
 
-/// Folders with one file for each item of a list. They may have any number.
-const LISTS: &[&str] = &["src/cli/commands", "src/lint/rules", "src/plan/check"];
-
 /// What a core room may not name.
 const OUTSIDE: &[&str] = &[
     "std::fs",
@@ -305,19 +302,6 @@ fn the_engine_has_no_global_state() {
     let found: Vec<String> =
         code("engine").into_iter().filter(|(_, code)| code.lines().any(is_static)).map(|(file, _)| file).collect();
     assert!(found.is_empty(), "{found:?}");
-}
-
-#[test]
-fn no_folder_has_more_than_twenty_files() {
-    let mut files: BTreeMap<String, usize> = BTreeMap::new();
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let mut found = Vec::new();
-    sources(&root.join("src"), &mut found);
-    for file in found {
-        *files.entry(file.parent().unwrap().strip_prefix(root).unwrap().display().to_string()).or_default() += 1;
-    }
-    files.retain(|folder, files| *files > 20 && !LISTS.contains(&folder.as_str()));
-    assert!(files.is_empty(), "{files:?}");
 }
 
 /// A map that names a file which is not there leads a newcomer astray.

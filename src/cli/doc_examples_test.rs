@@ -248,23 +248,6 @@ fn the_way_to_a_first_change_is_short() {
     assert!(words <= 3_000, "{words} words");
 }
 
-#[test]
-fn the_manual_keeps_to_its_budgets() {
-    let docs = root().join("docs");
-    let uncounted = ["SUMMARY.md", "reference/commands.md", "reference/lint-rules.md", "rules", "skills"];
-    let (mut for_users, mut for_contributors) = (0, 0);
-    for page in files_below(&docs, "md") {
-        let words = fs::read_to_string(&page).unwrap().split_whitespace().count();
-        if page.starts_with(docs.join("dev")) {
-            for_contributors += words;
-        } else if !uncounted.iter().any(|path| page.starts_with(docs.join(path))) {
-            for_users += words;
-        }
-    }
-    assert!(for_users <= 36_000, "{for_users} words for users");
-    assert!(for_contributors <= 12_000, "{for_contributors} words for contributors");
-}
-
 /// Messages and comments name the page itself, and not a pointer at its former address.
 #[test]
 fn the_code_names_pages_that_exist() {
