@@ -192,6 +192,10 @@ pub struct RowWork {
     /// The migration has set an isolation level, so the run must not switch to READ COMMITTED.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub own_isolation: bool,
+    /// The statement copies rows into a table with foreign keys. It must lock what it reads, or a client could delete a parent
+    /// before the copy of its row is stored.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub locks_source: bool,
     /// The effects of the statement, where it is a CALL or a block.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub routine: Option<Routine>,

@@ -113,11 +113,14 @@ pub use situation::Situation;
 pub(crate) use steps::{CopyStage, CopyStep, NewIndexes, PassStep};
 pub use types::{
     Basis, Cascade, Deletion, Dependent, Destroyed, Estimate, FencedSource, Idempotence, Keeps, LeftTable, OldText,
-    Override, Pass, Plan, PlannedStatement, Replay, ReplayedUpdate, ScratchResult, ServerChoice, SessionStep, Split,
-    SplitStatement, StatementEffect, StatementSource, Sweep, Watch, Writer,
+    Override, Pass, Plan, PlannedStatement, Replay, ReplayedColumn, ReplayedUpdate, ScratchResult, ServerChoice,
+    SessionStep, Split, SplitStatement, StatementEffect, StatementSource, Sweep, Watch, Writer,
 };
 pub use watch::WantedWatch;
-pub(crate) use watch::{COPIED_MEANWHILE, LOCK_RELEASED, NO_REPLAY_SUFFIX, RecordTable, WRITTEN_KEYS_TABLE};
+pub(crate) use watch::{
+    COPIED_MEANWHILE, KEEP_CLIENT_VALUES, LOCK_RELEASED, RECOMPUTE_VALUES, RecordTable, SourceCheck, UNFENCED_ENDING,
+    WRITTEN_KEYS_TABLE, WatchRecord,
+};
 
 #[cfg(test)]
 pub(crate) mod tests;

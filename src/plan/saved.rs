@@ -91,9 +91,10 @@ const OTHER_PASSES: &str = "The statements would now be grouped or run in anothe
 fn steps(statement: &PlannedStatement) -> [(&'static str, String); 7] {
     let or_none = |text: Option<String>| text.filter(|text| !text.is_empty()).unwrap_or_else(|| "none".to_owned());
     let guards = statement.guards().into_iter().flat_map(|guards| guards.triggers.iter().chain(&guards.local));
-    // Each release writes a watch's triggers in its own way.
-    let watches = statement.watches.iter().flat_map(|watch| &watch.triggers).map(|trigger| trigger.name.as_str());
-    let triggers: Vec<&str> = guards.map(|trigger| trigger.create.as_str()).chain(watches).collect();
+    // Each release writes a watch's triggers in its own way, and holds keys where it needs to.
+    let watches =
+        statement.watches.iter().filter(|watch| !watch.narrow).map(|watch| format!("a watch on {}", watch.table));
+    let triggers: Vec<String> = guards.map(|trigger| trigger.create.clone()).chain(watches).collect();
     let sweeps: Vec<&str> = statement.sweeps.iter().map(|sweep| sweep.sql.as_str()).collect();
     [
         ("method", statement.method().label().to_owned()),

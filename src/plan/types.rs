@@ -707,6 +707,12 @@ pub struct Watch {
     /// time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replay: Option<Replay>,
+    /// Writes are fenced the whole time in spite of the replay, which is for those that come while the run is stopped.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub replays_only_after_stop: bool,
+    /// No backfill's source is destroyed when the watch ends, so there is nothing to check before.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub destroys_nothing: bool,
     /// Without a replay: what is compared before it is destroyed, to show that no write has passed the fence.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fenced_source: Option<FencedSource>,
@@ -720,6 +726,9 @@ pub struct FencedSource {
     pub column: Option<String>,
     /// The condition on NEW under which the fence rejects an INSERT.
     pub rejects_insert: String,
+    /// Every change of these columns and of the key counts. Up to format 8, those by a cascade or by ON UPDATE did not.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_total: bool,
 }
 
 /// The UPDATEs of a backfill, to be run again on rows that clients have written.
@@ -734,6 +743,17 @@ pub struct Replay {
     /// Where the statements are INSERT .. SELECT: their target and its key, by which a row's earlier copies are deleted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub copies: Option<Box<Chunks>>,
+    /// The added columns that the UPDATEs fill. Plans up to format 8 do not list them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub columns: Vec<ReplayedColumn>,
+}
+
+/// A column that the migration has added, and that a replay fills.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReplayedColumn {
+    pub name: String,
+    /// Expressions for its initial value and its later defaults. Empty if the initial value is not known.
+    pub defaults: Vec<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -205,6 +205,7 @@ fn the_history_and_a_stop_at_80_columns() {
         outgrown: false,
         lacks_node: false,
         keeps_copy: false,
+        way_on: Default::default(),
         statements: Vec::new(),
     };
     let stop = at_80_columns(|style| answer(&ending, None, &[], Some(&half_way()), style));
@@ -296,6 +297,7 @@ fn the_events_of_a_run() {
             outgrown: false,
             lacks_node: false,
             keeps_copy: false,
+            way_on: Default::default(),
             statements: Vec::new(),
         };
         lines.push_str(&format!(

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{FaultKind, Goal, Rotation, RunPlan, Standing, State, StatementResult, StatementState};
+use super::{FaultKind, Goal, Rotation, RunPlan, Standing, State, StatementResult, StatementState, WayOn};
 use crate::failure::ExitCode;
 use crate::plan::Method;
 
@@ -88,6 +88,8 @@ pub struct Ending {
     /// The run has stopped before a swap, and its shadow tables stay.
     #[serde(skip)]
     pub keeps_copy: bool,
+    #[serde(skip)]
+    pub way_on: WayOn,
     /// What has become of each statement.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub statements: Vec<StatementResult>,
@@ -105,6 +107,7 @@ pub(super) fn ending(plan: &RunPlan, state: &State) -> Ending {
         outgrown: false,
         lacks_node: false,
         keeps_copy: keeps_copy(plan, state),
+        way_on: state.fault.as_ref().map(|fault| fault.way_on).unwrap_or_default(),
         statements: state.results(plan),
     }
 }

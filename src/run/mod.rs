@@ -49,7 +49,7 @@ pub use open_run::{Life, OpenRun};
 pub use plan::RunPlan;
 pub use record::Record;
 pub use standing::{CopyStanding, Holds, Standing, StatementStanding};
-pub use state::{Fault, FaultKind, Goal, Node, Rotation, State};
+pub use state::{Fault, FaultKind, Goal, Node, Rotation, State, WayOn};
 pub(crate) use statement_state::in_words;
 pub use statement_state::{StatementResult, StatementState};
 pub use summary::Measured;

@@ -125,6 +125,19 @@ pub struct Fault {
     /// The shadow tables are of no further use. After any other fault they stay for `resume`.
     #[serde(skip)]
     pub spoils_copy: bool,
+    #[serde(skip)]
+    pub way_on: WayOn,
+}
+
+/// What leads on from a stop.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum WayOn {
+    #[default]
+    Resume,
+    /// `resume` would stop at the same place.
+    Abort,
+    /// The text offers several commands. Each loses something, so none is the next step.
+    Choose,
 }
 
 impl Fault {
@@ -137,6 +150,7 @@ impl Fault {
             next_statement: None,
             is_passing: false,
             spoils_copy: false,
+            way_on: WayOn::Resume,
         }
     }
 

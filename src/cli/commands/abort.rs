@@ -27,7 +27,7 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     if args.forget {
         crate::cli::block_on(forget(&args.end, global))
     } else {
-        end(Way::Back, &args.end, IgnoreWindow::default(), global)
+        end(Way::Back, &args.end, IgnoreWindow::default(), &[], global)
     }
 }
 

@@ -33,6 +33,9 @@ pub(crate) struct Args {
     end: EndArgs,
     #[command(flatten)]
     window: IgnoreWindow,
+    /// Answer the question at which the run has stopped, by the code that it printed; may be repeated.
+    #[arg(long, value_name = "CODE", value_delimiter = ',')]
+    accept: Vec<String>,
     #[command(flatten)]
     detach: Detach,
 }
@@ -84,14 +87,20 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     if args.detach.is_due() {
         return crate::cli::block_on(detach::start());
     }
-    end(Way::Forward, &args.end, args.window, global)
+    end(Way::Forward, &args.end, args.window, &args.accept, global)
 }
 
 /// Ends the open run, one way or the other.
-pub(crate) fn end(way: Way, args: &EndArgs, window: IgnoreWindow, global: &Global) -> Result<ExitCode, Failure> {
+pub(crate) fn end(
+    way: Way,
+    args: &EndArgs,
+    window: IgnoreWindow,
+    answers: &[String],
+    global: &Global,
+) -> Result<ExitCode, Failure> {
     let metrics = args.metrics.start(global)?;
     let mut view = RunView::new(args.format, global);
-    let ended = crate::cli::block_on(take_over(way, args, window, global, &mut view));
+    let ended = crate::cli::block_on(take_over(way, args, window, answers, global, &mut view));
     metrics.finish(view.end(ended))
 }
 
@@ -134,6 +143,7 @@ async fn take_over(
     way: Way,
     args: &EndArgs,
     window: IgnoreWindow,
+    answers: &[String],
     global: &Global,
     view: &mut RunView,
 ) -> Result<Ended, Failure> {
@@ -180,7 +190,8 @@ async fn take_over(
         engine::Takeover { way, gone, agreed: agreed.as_deref(), ignore_window: window.ignore_window },
     );
     let watch = view.hang_watch(&connector);
-    let ending = watch.during(engine::take_over_as(terms, &connector, &settings, view, &mut signals)).await?;
+    let ending =
+        watch.during(engine::take_over_with_answers(terms, answers, &connector, &settings, view, &mut signals)).await?;
     Ok(match (ending, stopped) {
         (Some(ending), _) => {
             Ended::Ran(after_ctrl_c(ending, consent, &connector, &settings, view, &mut signals).await?)

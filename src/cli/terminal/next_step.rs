@@ -9,6 +9,19 @@ pub(crate) fn ready_to_paste(command: &str) -> String {
     complete_from_typed(command, &Vec::from_iter(std::env::args().skip(1)))
 }
 
+/// The last words of a run, in which the command after `Next:`, and each that has a line of its own, is ready to paste.
+pub(crate) fn with_pasteable_commands(page: &str) -> String {
+    let complete = |line: &str| {
+        let command = line.trim().trim_start_matches("Next: ").split("   (").next().unwrap_or_default();
+        if command.starts_with("schema ") {
+            line.replacen(command, &ready_to_paste(command), 1)
+        } else {
+            line.to_owned()
+        }
+    };
+    page.split_inclusive('\n').map(complete).collect()
+}
+
 fn complete_from_typed(command: &str, typed: &[String]) -> String {
     if let Some(options) = command.strip_prefix(SAME_COMMAND_PLACEHOLDER) {
         return command_with(typed.iter().cloned(), options);

@@ -5,7 +5,7 @@ use std::io::{ErrorKind, Write};
 
 use super::hang_view::HangView;
 use super::live_view::{self, Live};
-use super::next_step::ready_to_paste;
+use super::next_step::with_pasteable_commands;
 use super::{detach, output};
 use crate::cli::Global;
 use crate::cluster::Connector;
@@ -236,11 +236,13 @@ impl RunView {
             self.report_aborts();
             let (seconds, standing, style) =
                 (self.seconds.as_ref(), self.standing.as_ref(), super::screen::of_stdout());
-            let mut page = answer(ending, seconds, &self.rows_compared, standing, style);
-            if let Some((command, _)) = report::run::next_step(ending.outcome) {
-                page = page.replace(&format!("Next: {command}"), &format!("Next: {}", ready_to_paste(command)));
-            }
-            output::print_last_word(&page);
+            output::print_last_word(&with_pasteable_commands(&answer(
+                ending,
+                seconds,
+                &self.rows_compared,
+                standing,
+                style,
+            )));
             if self.has_copied && ending.outcome == Outcome::Done {
                 output::print_last_word(&format!("  {COPY_PROVEN}"));
             }

@@ -239,6 +239,7 @@ mod tests {
         let error = Some((1062, "23000".to_owned()));
         let ending = Ending {
             keeps_copy: false,
+            way_on: Default::default(),
             outcome: Outcome::Undone,
             text: "Duplicate entry".to_owned(),
             error,

@@ -459,7 +459,14 @@ impl<'c> StatementAnalyzer<'c> {
             }
             None => {}
         }
+        let has_parents = |(written, table): &Name| {
+            let known = self.catalog.table(written.as_deref().or(database), table).table();
+            known.is_some_and(|it| !it.foreign_keys.is_empty())
+        };
+        let copies_children =
+            |change: &Change| change.verb.inserts() && !change.lists && change.changed.iter().any(has_parents);
         analysis.backfill.rows = Some(RowWork {
+            locks_source: change.as_ref().is_some_and(copies_children),
             parts: divided.and_then(Result::ok),
             needs_session,
             transaction: self.transactions.begun,

@@ -3,10 +3,11 @@
 
 use std::collections::BTreeSet;
 
+use super::implied::assigned_by_trigger;
 use crate::ddl::ast::{Kind, ReferentialAction, Statement};
 use crate::ddl::model::{Catalog, ForeignKey, Lookup, Table};
 use crate::dml::Verb;
-use crate::sql::{Dialect, TableName};
+use crate::sql::{Dialect, TableName, tokens};
 use crate::usage::{Known, Program, Thing, Use, Uses, lower};
 use crate::verify::ObjectKind;
 
@@ -50,6 +51,8 @@ pub(crate) struct RowFootprint {
     /// The writes that the statement does not name itself: those of views, triggers, routines and cascades.
     pub(crate) side_effects: BTreeSet<(TableName, Verb)>,
     pub(crate) runs_trigger: bool,
+    /// The columns that those triggers may assign in the rows for which they run.
+    pub(crate) assigned_by_triggers: BTreeSet<(TableName, String)>,
     /// Databases in which it may read anything, because it uses something there whose text is not known.
     pub(crate) opaque: BTreeSet<String>,
 }
@@ -59,17 +62,19 @@ impl RowFootprint {
     pub(crate) fn of(directly: Uses, programs: &StoredPrograms, catalog: &Catalog, known: &Known) -> Self {
         let mut footprint = Self { uses: directly, ..Self::default() };
         let mut waiting: Vec<&Program> = programs.0.iter().collect();
-        let mut followed = BTreeSet::new();
+        let mut run = Vec::new();
         loop {
             if let Some(at) = waiting.iter().position(|program| footprint.runs(program)) {
                 let program = waiting.swap_remove(at);
                 footprint.add_program(program, known);
-                followed.insert(program.name());
+                run.push(program);
             } else if !footprint.add_cascades(catalog) {
                 break;
             }
         }
         footprint.add_generated_inputs(catalog);
+        footprint.add_trigger_assignments(&run);
+        let followed = BTreeSet::from_iter(run.iter().map(|program| program.name()));
         let has_text = |name: &TableName| {
             let is_routine = |kind| catalog.program(Some(&name.database), kind, &name.table) == Some(true);
             catalog.table(Some(&name.database), &name.table) == Lookup::View
@@ -113,6 +118,18 @@ impl RowFootprint {
         self.runs_trigger |= program.on.is_some();
         self.side_effects.extend(more.written.iter().cloned());
         self.uses.add(more);
+    }
+
+    fn add_trigger_assignments(&mut self, run: &[&Program]) {
+        let has_out_parameters = run.iter().any(|Program { parameters, dialect, .. }| {
+            tokens(parameters, *dialect).iter().any(|word| word.is_any(parameters, &["OUT", "INOUT"]))
+        });
+        for program in run {
+            // What a trigger gives to a new row changes no value that was there.
+            let Some((table, Verb::Update)) = &program.on else { continue };
+            let columns = assigned_by_trigger(program, has_out_parameters).into_iter();
+            self.assigned_by_triggers.extend(columns.map(|column| (lower(table), column)));
+        }
     }
 
     /// Adds the child tables that the deletes so far cascade into. Returns whether any was new.

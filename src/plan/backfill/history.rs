@@ -6,37 +6,40 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::footprint::{RowFootprint, StoredPrograms};
+use super::implied::{Assignments, implied_changes};
 use super::removals::{Removed, Renames, removed_by};
-use super::safe_pairs::is_safe;
 use super::targets::Unfilled;
 use super::transactions::tables;
 use crate::ddl::KEPT_PREFIX;
 use crate::ddl::ast::{Kind, Statement};
-use crate::ddl::model::{Applied, Catalog, Column, ColumnDefault, Lookup};
-use crate::dml::{Change, Chunks, KeyKind, UpdateShape, Verb, deletes_only_listed};
+use crate::ddl::model::{Applied, Catalog, Column, Lookup};
+use crate::dml::{Change, Chunks, KeyKind, UpdateShape, Verb, deletes_only_listed, updated_columns};
+use crate::plan::Analysis;
 use crate::plan::facts::TableName;
 use crate::plan::watch::moved_columns::ColumnMove;
+use crate::plan::watch::new_column::NewColumn;
 use crate::plan::watch::replay::{
-    Backfill, CatchUp, ColumnName, RowChange, changed_condition, non_default_condition, plan_linked_replay,
-    plan_null_replay,
+    Added, Backfill, CatchUp, ColumnName, RowChange, changed_condition, plan_null_replay,
 };
-use crate::plan::watch::wanted::{Purpose, Remover, Replayed, WantedWatch, Writes};
-use crate::plan::{Analysis, FencedSource};
+use crate::plan::watch::source_check::{Chain, plan_checked_replay};
+use crate::plan::watch::wanted::{Purpose, Replayed, WantedWatch, Writes};
 use crate::sql::{Dialect, abridged, quote_name};
-use crate::usage::{Program, Reading, Use, Uses, known_columns, lower, uses};
+use crate::usage::{Program, Reading, Uses, known_columns, lower, uses};
 
 /// The row changes so far, and what the migration has made of the schema. Names are in lower case.
 #[derive(Clone, Debug)]
 pub(crate) struct RowHistory {
     /// The schema before the migration, which is the one that clients know.
-    today: Catalog,
+    pub(super) today: Catalog,
     /// The original spelling of each lower-case table name, because a server may be case-sensitive.
     written: BTreeMap<TableName, TableName>,
     programs: StoredPrograms,
-    renames: Renames,
-    changes: Vec<RowChange>,
-    /// The added columns, with their first definitions. A replay may reset them, because the application does not know them yet.
-    added: BTreeMap<ColumnName, Column>,
+    pub(super) renames: Renames,
+    pub(super) changes: Vec<RowChange>,
+    /// The added columns. A replay may reset them, because the application does not know them yet.
+    added: Added,
+    /// The columns that have been dropped or renamed, so that no trigger can name them.
+    pub(super) gone_columns: BTreeSet<ColumnName>,
     unfilled: Unfilled,
 }
 
@@ -61,6 +64,7 @@ impl RowHistory {
             renames: Renames::default(),
             changes: Vec::new(),
             added: BTreeMap::new(),
+            gone_columns: BTreeSet::new(),
             unfilled: Unfilled::default(),
         }
     }
@@ -70,12 +74,12 @@ impl RowHistory {
         &self.today
     }
 
-    fn as_written(&self, table: &TableName) -> TableName {
+    pub(super) fn as_written(&self, table: &TableName) -> TableName {
         self.written.get(table).unwrap_or(table).clone()
     }
 
     /// Whether clients may write to a table or column: its name existed before the migration, even if it was reassigned since.
-    fn may_clients_write(&self, table: &TableName, column: Option<&str>) -> bool {
+    pub(super) fn may_clients_write(&self, table: &TableName, column: Option<&str>) -> bool {
         let Some(table) = self.written.get(table).filter(|it| !it.table.starts_with(KEPT_PREFIX)) else { return false };
         match self.today.table(Some(&table.database), &table.table) {
             Lookup::Known(known) => known.incomplete || column.is_none_or(|column| known.column(column).is_some()),
@@ -121,6 +125,8 @@ impl RowHistory {
         let mut directly = uses(&abridged(sql, dialect), &reading);
         // The columns that a statement only sets or lists are not read.
         let written = std::mem::take(&mut directly.written);
+        let listed =
+            if change.is_some_and(|change| change.verb.inserts()) { directly.clone() } else { Uses::default() };
         match (change, &shape) {
             (Some(change), _) if change.lists && change.named.len() < 2 => {
                 directly = Uses { routines: directly.routines, ..Uses::default() };
@@ -137,6 +143,16 @@ impl RowHistory {
             Some(Verb::Delete) => &[Verb::Delete],
             None => &[],
         };
+        let own = changed.first().and_then(|name| catalog.table(Some(&name.database), &name.table).table());
+        let sets = shape.as_ref().map(|shape| shape.sets.clone()).unwrap_or_default();
+        let backfill =
+            shape.zip(own.filter(|own| !own.incomplete)).and_then(|(shape, own)| Backfill::of(analysis, shape, own));
+        let moved =
+            change.zip(changed.first()).and_then(|(change, into)| self.column_move(analysis, change, into, catalog));
+        let inputs = match backfill.is_some() || moved.is_some() {
+            true => RowFootprint::of(directly.clone(), &self.programs, catalog, &known),
+            false => RowFootprint::default(),
+        };
         directly.written = written;
         directly.written.extend(changed.iter().flat_map(|table| verbs.iter().map(|verb| (lower(table), *verb))));
         let mut footprint = RowFootprint::of(directly, &self.programs, catalog, &known);
@@ -144,25 +160,32 @@ impl RowHistory {
         if change.is_none() || is_routine && analysis.effect.kind != Kind::Call {
             footprint.opaque.extend(database.map(str::to_lowercase));
         }
-        let own = changed.first().and_then(|name| catalog.table(Some(&name.database), &name.table).table());
         let is_row_local = |change: &Change| {
             !is_routine && !change.verb.inserts() && !change.reads_its_own(database) && changed.len() == 1
         };
+        let tables = Vec::from_iter(changed.iter().map(lower));
+        let named = change.and_then(|change| updated_columns(change.verb, sql, dialect)).unwrap_or_default();
+        let assigned = if sets.is_empty() { named.iter().cloned().collect() } else { sets.clone() };
+        let implied =
+            implied_changes(&Assignments { tables: &tables, named: &named, changed: &assigned }, &footprint, catalog);
+        let rows = analysis.backfill.rows.as_ref();
+        let key = |parts: &Chunks| parts.key.iter().map(|column| column.name.to_lowercase()).collect();
         RowChange {
             statement: analysis.index,
             verb: change.map(|change| change.verb),
-            tables: changed.iter().map(lower).collect(),
-            sets: shape.as_ref().map(|shape| shape.sets.clone()).unwrap_or_default(),
+            tables,
+            sets,
             is_row_local: change.is_some_and(is_row_local) && footprint.side_effects.is_empty(),
             copies_rows: change.is_some_and(|change| change.verb.inserts() && !change.lists),
             lists: change.map(|change| self.deletion_list_tables(analysis, change, catalog)).unwrap_or_default(),
             footprint,
-            backfill: shape
-                .zip(own.filter(|own| !own.incomplete))
-                .and_then(|(shape, own)| Backfill::of(analysis, shape, own)),
-            moved: change
-                .zip(changed.first())
-                .and_then(|(change, into)| self.column_move(analysis, change, into, catalog)),
+            inputs,
+            implied,
+            listed,
+            transaction: rows.and_then(|rows| rows.transaction),
+            walked: rows.and_then(|rows| rows.parts.as_ref()).map(|parts| (lower(&parts.table), key(parts))),
+            backfill,
+            moved,
             ended: None,
         }
     }
@@ -202,14 +225,9 @@ impl RowHistory {
             statement: analysis.index,
             verb: Some(Verb::Insert),
             tables,
-            sets: BTreeSet::new(),
-            is_row_local: false,
             copies_rows: true,
-            lists: Vec::new(),
             footprint: RowFootprint::of(directly, &self.programs, catalog, &known),
-            backfill: None,
-            moved: None,
-            ended: None,
+            ..RowChange::default()
         };
         self.unfilled.follow(&change);
         self.changes.push(change);
@@ -258,7 +276,7 @@ impl RowHistory {
             table: parts.table.clone(),
             from: index,
             until: index,
-            purpose: Purpose::Key,
+            purpose: Purpose::Key { loses_source: false },
             fenced: Writes { update, ..Writes::default() },
             replay: None,
         })
@@ -286,6 +304,11 @@ impl RowHistory {
             let is_it = |column: &str| gone.column_name().is_none_or(|name| name.eq_ignore_ascii_case(column));
             self.added.retain(|(table, column), _| gone.table != *table || !is_it(column));
             self.unfilled.forget(&gone.table, gone.column_name());
+            self.gone_columns.extend(gone.column_name().map(|column| (gone.table.clone(), column.to_lowercase())));
+        }
+        for (place, definition) in &altered.defaults {
+            self.unfilled.note_default(place, definition);
+            self.added.entry(place.clone()).and_modify(|column| column.note_default(definition));
         }
         for (table, column) in altered.retyped.iter().chain(&altered.not_null) {
             self.unfilled.forget(table, Some(column));
@@ -300,8 +323,7 @@ impl RowHistory {
     /// there.
     fn watches_before_not_null(&self, until: usize, columns: &BTreeSet<ColumnName>) -> Vec<WantedWatch> {
         // Clients do not know an added column, so their rows get its default.
-        let can_be_null =
-            |place: &&ColumnName| self.added.get(*place).is_none_or(|it| it.default == ColumnDefault::Null);
+        let can_be_null = |place: &&ColumnName| self.added.get(*place).is_none_or(NewColumn::begins_as_null);
         let watch = |place: &ColumnName| {
             let may_set = |change: &&RowChange| {
                 let sets_it = change.sets.is_empty() || change.sets.contains(&place.1);
@@ -314,7 +336,7 @@ impl RowHistory {
             let becomes_null = format!("{is_null} AND OLD.{} IS NOT NULL", quote_name(&place.1));
             let (from, fenced, replay) = match plan_null_replay(&self.changes, &self.added, place) {
                 Some(CatchUp { from, replay, .. }) => {
-                    (from, watched.clone(), Some(Replayed { replay, watched, kept: Writes::default() }))
+                    (from, watched.clone(), Some(Replayed { replay, watched, client_values: Writes::default() }))
                 }
                 None => (first, Writes { update: Some(becomes_null), ..watched }, None),
             };
@@ -337,96 +359,17 @@ impl RowHistory {
                 Some(column) => wrote.names(&(gone.table.clone(), column.to_lowercase())),
                 None => wrote.tables.contains(&gone.table) || wrote.footprint.reads(&gone.table, None).is_some(),
             };
-            let is_hit = removed.iter().any(is_named) || altered.retyped.iter().any(|it| wrote.names(it));
+            let is_hit = removed.iter().any(is_named) || altered.changes_result_of(wrote);
             if wrote.has_ended() || !is_hit && !wrote.written_columns().any(|place| altered.not_null.contains(&place)) {
                 continue;
             }
-            let (chain, catch_up) = plan_linked_replay(&self.changes, &self.added, at);
+            let Chain { members, catch_up, ends_at } = plan_checked_replay(&self.changes, &self.added, at);
             if is_hit || catch_up.as_ref().is_some_and(|it| !it.emptied.is_disjoint(&altered.not_null)) {
-                for at in chain {
-                    self.changes[at].ended.get_or_insert_with(|| (index, catch_up.clone()));
+                for at in members {
+                    self.changes[at].ended.get_or_insert_with(|| (ends_at.unwrap_or(index), catch_up.clone()));
                 }
             }
         }
-    }
-
-    /// The watches for what statement `index` removes, from the first row change that has read it. `later` is that statement,
-    /// if it is a row change itself.
-    fn watches_before_removal(&self, index: usize, removed: &[Removed], later: Option<&RowChange>) -> Vec<WantedWatch> {
-        let mut watches: Vec<WantedWatch> = Vec::new();
-        for (now, earlier) in removed.iter().flat_map(|now| self.changes.iter().map(move |earlier| (now, earlier))) {
-            let gone = self.renames.as_named_at(earlier.statement, now);
-            let Some(how) = earlier.footprint.reads(&gone.table, gone.column_name()) else { continue };
-            if !self.may_clients_write(&gone.table, gone.column_name()) || is_safe(earlier, &gone, later) {
-                continue;
-            }
-            let table = self.as_written(&gone.table);
-            let (what, fenced) = match &gone.column {
-                Some(column) => {
-                    let (insert, update) =
-                        (Some(non_default_condition(column)), Some(changed_condition([&column.name])));
-                    (format!("`{}` of {table}", column.name), Writes { insert, update, delete: None })
-                }
-                None => (table.to_string(), Writes::all()),
-            };
-            let by = later.map_or(Remover::SchemaChange, |_| Remover::RowChange);
-            let comparable = self.comparable(earlier.statement, &gone, &fenced);
-            let purpose = |in_use| Purpose::Source {
-                what: what.clone(),
-                for_good: gone.for_good,
-                in_use,
-                by,
-                comparable: comparable.clone(),
-            };
-            let mut from = earlier.statement;
-            if let Some((until, Some(catch_up))) = &earlier.ended
-                && self.may_clients_write(&catch_up.table, None)
-                // Where a whole table moves, the rows that a cascade deletes would come back: it fires no trigger.
-                && (gone.column.is_some() || catch_up.replay.copies.is_none())
-            {
-                let is_own = catch_up.table == gone.table;
-                let watch = WantedWatch {
-                    table: self.as_written(&catch_up.table),
-                    from: catch_up.from,
-                    until: *until,
-                    purpose: purpose(gone.is_replaced),
-                    fenced: if is_own { fenced.clone() } else { Writes::default() },
-                    replay: Some(Replayed {
-                        replay: catch_up.replay.clone(),
-                        watched: catch_up.writes.clone(),
-                        kept: catch_up.kept.clone(),
-                    }),
-                };
-                watches.extend((!watches.contains(&watch)).then_some(watch));
-                from = if is_own { *until } else { from };
-            }
-            // `SELECT *` before the drop of one column is mostly a backup, and says nothing about who uses that column.
-            let in_use = gone.is_replaced || earlier.verb.is_none() || earlier.copies_rows && how != Use::All;
-            if from < index {
-                WantedWatch { table, from, until: index, purpose: purpose(in_use), fenced, replay: None }
-                    .merge_into(&mut watches);
-            }
-        }
-        watches
-    }
-
-    /// How a source that is fenced from statement `from` on can be compared with what it was then.
-    fn comparable(&self, from: usize, source: &Removed, fenced: &Writes) -> Result<FencedSource, &'static str> {
-        let leaves_it = |change: &RowChange| {
-            let is_reached = change.footprint.side_effects.iter().any(|(table, _)| *table == source.table);
-            let spares = |column: &Column| {
-                let sets_others = !change.sets.is_empty() && !change.sets.contains(&column.name.to_lowercase());
-                change.verb == Some(Verb::Delete) || change.verb == Some(Verb::Update) && sets_others
-            };
-            let is_written = change.footprint.written_tables().contains(&source.table);
-            change.footprint.opaque.is_empty()
-                && (!is_written || !is_reached && source.column.as_ref().is_some_and(spares))
-        };
-        if !self.changes.iter().filter(|change| change.statement >= from).all(leaves_it) {
-            return Err("the migration may write to it too");
-        }
-        let column = source.column_name().map(str::to_owned);
-        Ok(FencedSource { column, rejects_insert: fenced.insert.clone().unwrap_or_default() })
     }
 
     fn note_added(&mut self, index: usize, tree: &Statement, applied: &Applied, home: Option<&str>) {
@@ -441,7 +384,7 @@ impl RowHistory {
         for column in after.columns.apart_from(&before.columns).filter(is_new).filter(|column| !column.on_update_now) {
             self.unfilled.add_column(index, &table, column);
             if !self.may_clients_write(&table, Some(&column.name)) {
-                self.added.insert((table.clone(), column.name.to_lowercase()), column.clone());
+                self.added.insert((table.clone(), column.name.to_lowercase()), NewColumn::new(index, column.clone()));
             }
         }
     }
@@ -450,10 +393,14 @@ impl RowHistory {
 /// The columns that a statement redefines without removing them.
 #[derive(Default)]
 struct Altered {
-    /// Columns whose type or generating expression changes, so that they may hold other values or compare differently.
+    /// Columns whose type, generating expression or ON UPDATE changes, so that they may hold other values or compare differently.
     retyped: BTreeSet<ColumnName>,
     /// Columns that become NOT NULL.
     not_null: BTreeSet<ColumnName>,
+    /// Columns that get another default, with their new definitions.
+    defaults: BTreeMap<ColumnName, Column>,
+    /// The table, if it gets more columns.
+    widened: Option<TableName>,
 }
 
 impl Altered {
@@ -461,17 +408,35 @@ impl Altered {
         let mut altered = Self::default();
         let (Some(before), Some(after)) = (&applied.before, &applied.after) else { return altered };
         let Some(database) = before.database.as_deref().or(home) else { return altered };
+        let table = lower(&TableName::new(database, &before.name));
         for old in before.columns.apart_from(&after.columns) {
             let Some(new) = after.column_by_id(old.id) else { continue };
-            let place = (lower(&TableName::new(database, &before.name)), old.name.to_lowercase());
+            let place = (table.clone(), old.name.to_lowercase());
             if old.nullable && !new.nullable {
                 altered.not_null.insert(place.clone());
             }
-            if (&old.data_type, &old.generated) != (&new.data_type, &new.generated) {
+            if old.default != new.default {
+                altered.defaults.insert(place.clone(), new.clone());
+            }
+            if (&old.data_type, &old.generated, old.on_update_now)
+                != (&new.data_type, &new.generated, new.on_update_now)
+            {
                 altered.retyped.insert(place);
             }
         }
+        let is_new = |column: &Column| before.column_by_id(column.id).is_none();
+        altered.widened = after.columns.apart_from(&before.columns).any(is_new).then_some(table);
         altered
+    }
+
+    /// Whether a row change would now store other values, or fail.
+    fn changes_result_of(&self, change: &RowChange) -> bool {
+        let uses_defaults = change.moved.is_some() || change.backfill.as_ref().is_some_and(|it| it.uses_defaults);
+        let Uses { counted, every, .. } = &change.listed;
+        self.retyped.iter().any(|place| change.names(place))
+            || uses_defaults
+                && self.defaults.keys().any(|place| change.names(place) && change.tables.contains(&place.0))
+            || self.widened.as_ref().is_some_and(|table| counted.contains(table) || every.contains(table))
     }
 }
 

@@ -1,7 +1,8 @@
 //! Foreign keys and unique indexes that one statement drops and a later one adds again.
 //!
-//! An orphan or a duplicate that a client writes in between makes the later statement fail, and the key stays off. A brief gap gets a
-//! fence. For a long one, `plan/shadow_table/swaps.rs` swaps the tables together, or asks.
+//! An orphan or a duplicate that a client writes in between makes the later statement fail, and the key stays off. A delete that
+//! should have cascaded even goes unnoticed. So a gap between statements in TOI gets a fence. For one that a roll, a copy or chunks
+//! prolong, `plan/shadow_table/swaps.rs` swaps the tables together, or asks.
 
 use crate::ddl::model::{ColumnId, ForeignKey, Table};
 use crate::plan::Analysis;
@@ -60,7 +61,7 @@ impl KeyGap<'_> {
     /// Fences against the writes that the key would have checked or cascaded: on its table, and on a foreign key's parent.
     fn fences(&self, from: usize, until: usize) -> Vec<WantedWatch> {
         let fence = |table, fenced| {
-            let purpose = Purpose::KeyGap { key: self.name.to_owned() };
+            let purpose = Purpose::KeyGap { key: self.name.to_owned(), is_foreign: self.foreign_key.is_some() };
             WantedWatch { table, from, until, purpose, fenced, replay: None }
         };
         let own = fence(

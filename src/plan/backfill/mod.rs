@@ -30,10 +30,12 @@
 mod deletion;
 pub(super) mod footprint;
 mod history;
+mod implied;
 pub(super) mod key_gaps;
 mod locks;
 mod removals;
 mod safe_pairs;
+mod sources;
 mod targets;
 pub(super) mod timestamps;
 mod transactions;

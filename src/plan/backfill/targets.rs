@@ -7,19 +7,26 @@ use std::collections::BTreeMap;
 
 use crate::ddl::model::Column;
 use crate::plan::facts::TableName;
-use crate::plan::watch::replay::{ColumnName, RowChange, initial_value};
+use crate::plan::watch::new_column::NewColumn;
+use crate::plan::watch::replay::{ColumnName, RowChange};
 use crate::sql::quote_name;
 
 /// The columns and tables that the migration has made and not written yet, each with the number of that statement.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Unfilled {
-    columns: BTreeMap<ColumnName, (usize, Column)>,
+    columns: BTreeMap<ColumnName, NewColumn>,
     tables: BTreeMap<TableName, usize>,
 }
 
 impl Unfilled {
     pub(super) fn add_column(&mut self, index: usize, table: &TableName, column: &Column) {
-        self.columns.insert((table.clone(), column.name.to_lowercase()), (index, column.clone()));
+        self.columns.insert((table.clone(), column.name.to_lowercase()), NewColumn::new(index, column.clone()));
+    }
+
+    pub(super) fn note_default(&mut self, place: &ColumnName, definition: &Column) {
+        if let Some(column) = self.columns.get_mut(place) {
+            column.note_default(definition);
+        }
     }
 
     pub(super) fn add_table(&mut self, index: usize, table: TableName) {
@@ -49,7 +56,7 @@ impl Unfilled {
         let is_written = |(table, column): &ColumnName| {
             change.tables.contains(table) && (change.sets.is_empty() || change.sets.contains(column))
         };
-        self.columns.iter().filter(move |(place, _)| is_written(place)).map(|(place, (index, _))| (place, *index))
+        self.columns.iter().filter(move |(place, _)| is_written(place)).map(|(place, column)| (place, column.added_by))
     }
 
     /// The statement that created a table which is still empty.
@@ -57,19 +64,11 @@ impl Unfilled {
         self.tables.get(table).copied()
     }
 
-    /// A WHERE condition that the UPDATE's target columns still hold their initial values, so that it overwrites no client's write.
+    /// A WHERE condition that the UPDATE's target columns still hold their defaults, so that it overwrites no client's write.
     /// Without concurrent writes it matches every row. `shown` is the table's name or alias in the UPDATE.
     pub(super) fn still_unwritten_condition(&self, change: &RowChange, shown: Option<&str>) -> Option<String> {
         let shown = shown.map_or_else(String::new, |shown| quote_name(shown) + ".");
-        let has_first_value = |place: ColumnName| {
-            let (_, column) = self.columns.get(&place)?;
-            // Other defaults may be stored rounded, converted or in another time zone, and would then match no row.
-            let is_exact = |value: &String| {
-                let is_integer = column.data_type.base.is_integer() && value.trim_matches('\'').parse::<i64>().is_ok();
-                is_integer || value == "NULL" || value == "''" && column.data_type.base.has_charset()
-            };
-            Some(format!("{shown}{} <=> {}", quote_name(&column.name), initial_value(column).filter(is_exact)?))
-        };
+        let has_first_value = |place: ColumnName| self.columns.get(&place)?.exact_unwritten_condition(&shown);
         let all: Vec<String> = change.written_columns().map(has_first_value).collect::<Option<_>>()?;
         (!all.is_empty()).then(|| all.join(" AND "))
     }

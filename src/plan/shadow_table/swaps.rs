@@ -15,7 +15,7 @@ use crate::plan::{
 use crate::reason_code::ReasonCode;
 
 /// Accepting this code lets a dropped foreign key stay off while a table is rolled or copied.
-const FOREIGN_KEY_GAP: &str = "foreign-key-gap";
+pub(in crate::plan) const FOREIGN_KEY_GAP: &str = "foreign-key-gap";
 /// Accepting this code lets a unique index be off between its drop and its add.
 const UNIQUE_KEY_GAP: &str = "unique-key-gap";
 
@@ -223,14 +223,19 @@ fn last_readded_key(analyses: &[Analysis], at: usize) -> Option<KeyGap<'_>> {
     key_gaps(analyses, at).into_iter().max_by_key(|gap| gap.again)
 }
 
-/// Like [`last_readded_key`], but only if RSU, a copy or a chunked backfill in between prolongs the time without the key.
+/// Like [`last_readded_key`], but of the keys that are off for longer because of RSU, a copy or a chunked backfill.
 fn prolonged_key_gap<'a>(analyses: &'a [Analysis], decisions: &[Decision], at: usize) -> Option<KeyGap<'a>> {
     let is_stretched = |decision: &Decision| match decision.method {
         Method::Toi => false,
         Method::Rows => decision.reasons.iter().any(|reason| reason.is(ReasonCode::InChunks)),
         _ => true,
     };
-    last_readded_key(analyses, at).filter(|gap| decisions[at + 1..gap.again].iter().any(is_stretched))
+    // A duplicate fails the statement that adds its index. A missed cascade fails nothing, so both ends count for a foreign key.
+    let is_prolonged = |gap: &KeyGap<'_>| match gap.foreign_key {
+        Some(_) => decisions[at..=gap.again].iter().any(is_stretched),
+        None => decisions[at + 1..gap.again].iter().any(is_stretched),
+    };
+    key_gaps(analyses, at).into_iter().filter(is_prolonged).max_by_key(|gap| gap.again)
 }
 
 /// Refuses a statement that drops a key for the length of a roll, a copy or a backfill. `why` rules out a common swap.
@@ -367,7 +372,15 @@ mod tests {
         assert!(fenced("ALTER TABLE u DROP KEY code; ALTER TABLE u ADD KEY (code)", &patient).is_empty());
         assert!(fenced(WIDEN, &Policy::default()).is_empty(), "one swap keeps the key in force");
         let unfenced = planned_under("10.11.19", WIDEN, &Policy { forbid: vec![Strategy::Guards], ..patient });
-        assert!(unfenced.statements[3].reasons.iter().any(|it| it.text.starts_with("The key `c_p` is off")));
+        assert_eq!(unfenced.statements[3].open, ["foreign-key-gap"]);
+    }
+
+    #[test]
+    fn a_foreign_key_stays_in_force_also_where_only_its_add_is_slow() {
+        let again =
+            "ALTER TABLE c DROP FOREIGN KEY c_p; ALTER TABLE c ADD FOREIGN KEY (p) REFERENCES p (id) ON DELETE CASCADE";
+        assert_eq!(swaps(&planned(again, &[])), [["c"]]);
+        assert_eq!(planned(again, &[Strategy::ShadowTable]).statements[0].open, ["foreign-key-gap"]);
     }
 
     #[test]

@@ -3,13 +3,15 @@
 //! `plan/backfill/history.rs` finds the tables that need one.
 
 pub(super) mod moved_columns;
+pub(super) mod new_column;
 pub(super) mod replay;
 pub(super) mod source_check;
 pub(super) mod triggers;
 pub(super) mod wanted;
 pub(super) mod write_watch;
 
-pub(crate) use triggers::{NO_REPLAY_SUFFIX, RecordTable, WRITTEN_KEYS_TABLE};
+pub(crate) use source_check::{KEEP_CLIENT_VALUES, RECOMPUTE_VALUES, SourceCheck};
+pub(crate) use triggers::{RecordTable, UNFENCED_ENDING, WRITTEN_KEYS_TABLE, WatchRecord};
 pub use wanted::WantedWatch;
 pub(super) use write_watch::attach_watches;
 pub(crate) use write_watch::{COPIED_MEANWHILE, LOCK_RELEASED};

@@ -7,28 +7,29 @@
 //!   where it is NULL ([`plan_null_replay`]);
 //! - no other statement has changed what they read, or has read what they set.
 //!
-//! `moved_columns` adds the INSERTs that may be replayed.
+//! `moved_columns` adds the INSERTs that may be replayed. `source_check` says for how long a replay can also be checked.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::moved_columns::ColumnMove;
+use super::new_column::NewColumn;
 use super::wanted::Writes;
-use crate::ddl::model::{BaseType, Column, ColumnDefault, Table};
+use crate::ddl::model::Table;
 use crate::dml::{Chunks, UpdateShape, Verb};
 use crate::plan::backfill::footprint::RowFootprint;
 use crate::plan::facts::TableName;
-use crate::plan::{Analysis, OWN_SESSION_VARIABLE, Replay, ReplayedUpdate};
-use crate::sql::quote_name;
-use crate::usage::lower;
+use crate::plan::{Analysis, Replay, ReplayedUpdate};
+use crate::sql::{quote_name, tokens};
+use crate::usage::{Uses, lower};
 
 /// The columns that the migration has added.
-type Added = BTreeMap<ColumnName, Column>;
+pub(in crate::plan) type Added = BTreeMap<ColumnName, NewColumn>;
 
 /// A table and the name of one of its columns, both in lower case.
 pub(in crate::plan) type ColumnName = (TableName, String);
 
 /// A row change of the migration, with the columns that it sets and reads.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(in crate::plan) struct RowChange {
     pub(in crate::plan) statement: usize,
     /// `None` where the statement's effect is unknown.
@@ -44,11 +45,21 @@ pub(in crate::plan) struct RowChange {
     /// The migration's own lists of keys, to whose rows this DELETE is restricted.
     pub(in crate::plan) lists: Vec<TableName>,
     pub(in crate::plan) footprint: RowFootprint,
+    /// What the statement reads itself, without its triggers. Only known where it has a `backfill`, or has `moved` rows.
+    pub(in crate::plan) inputs: RowFootprint,
+    /// The columns that it changes without assigning them.
+    pub(in crate::plan) implied: BTreeSet<ColumnName>,
+    /// What the text of an INSERT names, including the columns that it only lists.
+    pub(in crate::plan) listed: Uses,
+    /// The statement number of the BEGIN around it.
+    pub(in crate::plan) transaction: Option<usize>,
+    /// The table along whose key it can run in chunks, and that key's columns.
+    pub(in crate::plan) walked: Option<(TableName, Vec<String>)>,
     /// How to run this UPDATE again on just the rows that clients write after it. `None` if it cannot be restricted to those.
     pub(in crate::plan) backfill: Option<Backfill>,
     /// The same for an INSERT .. SELECT.
     pub(in crate::plan) moved: Option<ColumnMove>,
-    /// The number of the schema change after which this statement cannot be replayed, and how to replay it until then.
+    /// The number of the statement after which this one cannot be replayed, and how to replay it until then.
     pub(in crate::plan) ended: Option<(usize, Option<CatchUp>)>,
 }
 
@@ -81,6 +92,8 @@ pub(in crate::plan) struct Backfill {
     session: (Vec<String>, Option<String>),
     /// The table's columns, in lower case, and whether each has ON UPDATE.
     columns: Vec<(String, bool)>,
+    /// The text has the word DEFAULT, so its result may depend on the columns' defaults.
+    pub(in crate::plan) uses_defaults: bool,
 }
 
 impl Backfill {
@@ -88,8 +101,10 @@ impl Backfill {
         let parts = analysis.backfill.rows.as_ref().filter(|rows| !rows.needs_session)?.parts.clone();
         // With a self-join, a client's write changes the result for other rows than its own.
         let parts = parts.filter(|parts| !parts.reads_itself)?;
+        let sql = &analysis.source.sql;
         Some(Self {
-            update: ReplayedUpdate { sql: analysis.source.sql.clone(), parts },
+            uses_defaults: tokens(sql, analysis.dialect).iter().any(|token| token.is_word(sql, "DEFAULT")),
+            update: ReplayedUpdate { sql: sql.clone(), parts },
             shape,
             session: (analysis.source.session.clone(), analysis.source.database.clone()),
             columns: table.columns.iter().map(|column| (column.name.to_lowercase(), column.on_update_now)).collect(),
@@ -116,10 +131,10 @@ pub(in crate::plan) struct CatchUp {
     pub(in crate::plan) table: TableName,
     /// The statement number of the first UPDATE.
     pub(in crate::plan) from: usize,
-    /// The client writes after which a row needs the UPDATEs again.
+    /// The client writes after which a row may differ from what the UPDATEs give.
     pub(in crate::plan) writes: Writes,
-    /// Of the other writes, those that store a value of their own in the backfill's columns.
-    pub(in crate::plan) kept: Writes,
+    /// Those of them that store a value of their own in the backfill's columns.
+    pub(in crate::plan) client_values: Writes,
     pub(in crate::plan) replay: Replay,
     /// The columns that a replay resets to NULL before it runs the UPDATEs.
     pub(in crate::plan) emptied: BTreeSet<ColumnName>,
@@ -165,10 +180,13 @@ fn plan_move_replay(changes: &[RowChange], at: usize) -> Option<(BTreeSet<usize>
         read.extend(moved.source_columns.iter().filter(|name| change.footprint.reads(&source, Some(name)).is_some()));
     }
     let from = changes[first].statement;
-    let replay =
-        Replay { statement: from, updates: inserts, where_null: None, copies: Some(Box::new(model.copies.clone())) };
+    let copies = Some(Box::new(model.copies.clone()));
+    let replay = Replay { statement: from, updates: inserts, where_null: None, copies, columns: Vec::new() };
     let writes = Writes { update: Some(changed_condition(read)), ..Writes::all() };
-    Some((chain, CatchUp { table: source, from, writes, kept: Writes::default(), replay, emptied: BTreeSet::new() }))
+    Some((
+        chain,
+        CatchUp { table: source, from, writes, client_values: Writes::default(), replay, emptied: BTreeSet::new() },
+    ))
 }
 
 /// How to replay the backfill of a column on the rows where it is still NULL.
@@ -255,7 +273,7 @@ fn plan_recomputation(
         // `SET c = .. WHERE c IS NULL` on a new column matched every row the first time, so the replay drops the condition.
         let was_null = |column: &String| {
             let place = wrote.written_columns().find(|place| place.1 == *column);
-            place.is_some_and(|place| is_new(&place) && added[&place].default == ColumnDefault::Null)
+            place.is_some_and(|place| is_new(&place) && added[&place].begins_as_null())
         };
         let fills_all = backfill.shape.only_where_null.as_ref().filter(|column| was_null(column));
         let is_total = backfill.update.parts.shown.is_none() && (!backfill.shape.has_condition || fills_all.is_some());
@@ -270,7 +288,7 @@ fn plan_recomputation(
     }
     let (first, backfill) = *backfills.first()?;
     if !reset.is_empty() {
-        let begun = |place: &ColumnName| Some(format!("{} = {}", quote_name(&place.1), initial_value(&added[place])?));
+        let begun = |place: &ColumnName| Some(format!("{} = {}", quote_name(&place.1), added[place].initial_value()?));
         let stamps = backfill.columns.iter().filter(|(_, stamps)| *stamps);
         let kept = stamps.map(|(name, _)| Some(format!("{0} = {0}", quote_name(name))));
         let assignments: Vec<String> = reset.iter().map(begun).chain(kept).collect::<Option<_>>()?;
@@ -279,28 +297,23 @@ fn plan_recomputation(
         let parts = Chunks { shown: None, condition: (sql.len(), sql.len()), grouped: Vec::new(), ..parts.clone() };
         updates.insert(0, ReplayedUpdate { sql, parts });
     }
-    let is_source = |name: &String| {
+    let is_watched = |name: &String| {
         let place = (first.tables[0].clone(), name.clone());
-        !places.contains(&place) && backfills.iter().any(|(wrote, _)| wrote.reads(&place))
+        places.contains(&place) || backfills.iter().any(|(wrote, _)| wrote.reads(&place))
     };
     let columns = backfills.iter().flat_map(|(_, one)| &one.columns).map(|(name, _)| name.clone());
-    // Key columns count as sources: a row whose key changes may move into a range whose chunk is already done.
-    let sources: BTreeSet<String> = columns.filter(is_source).chain(backfill.keys()).collect();
-    // A client that writes the new columns itself is trusted, so its rows are not replayed.
-    let untouched = places.iter().filter_map(|place| {
-        initial_value(&added[place]).map(|value| format!("NEW.{} <=> {value}", quote_name(&place.1)))
-    });
-    let targets_change = changed_condition(places.iter().map(|place| &place.1));
-    let writes = Writes {
-        insert: Some(untouched.chain(["TRUE".to_owned()]).collect::<Vec<_>>().join(" AND ")),
-        update: Some(format!("({}) AND NOT ({targets_change})", changed_condition(&sources))),
-        delete: None,
-    };
-    // No replay follows the migration's own INSERTs either.
-    let update = Some(format!("{OWN_SESSION_VARIABLE} IS NULL AND ({targets_change})"));
-    let kept = Writes { insert: Some("TRUE".to_owned()), update, delete: None };
-    let emptied = reset.into_iter().filter(|place| added[place].default == ColumnDefault::Null).collect();
-    Some(CatchUp { writes, kept, emptied, ..catch_up(backfills, updates)? })
+    // Key columns count too: a row whose key changes may move into a range whose chunk is already done.
+    let watched: BTreeSet<String> = columns.filter(is_watched).chain(backfill.keys()).collect();
+    let writes = Writes { update: Some(changed_condition(&watched)), delete: None, ..Writes::all() };
+    let has_value = |place: &ColumnName| format!("NOT ({})", added[place].holds_default_condition());
+    let gets_value = |place: &ColumnName| format!("{} AND {}", changed_condition([&place.1]), has_value(place));
+    let any =
+        |condition: &dyn Fn(&ColumnName) -> String| Some(Vec::from_iter(places.iter().map(condition)).join(" OR "));
+    let client_values = Writes { insert: any(&has_value), update: any(&gets_value), delete: None };
+    let emptied = reset.into_iter().filter(|place| added[place].begins_as_null()).collect();
+    let mut catch_up = CatchUp { writes, client_values, emptied, ..catch_up(backfills, updates)? };
+    catch_up.replay.columns = places.iter().map(|place| added[place].replayed()).collect();
+    Some(catch_up)
 }
 
 fn catch_up(backfills: &[(&RowChange, &Backfill)], updates: Vec<ReplayedUpdate>) -> Option<CatchUp> {
@@ -309,41 +322,10 @@ fn catch_up(backfills: &[(&RowChange, &Backfill)], updates: Vec<ReplayedUpdate>)
         table: first.tables.first()?.clone(),
         from: first.statement,
         writes: Writes::default(),
-        kept: Writes::default(),
-        replay: Replay { statement: first.statement, updates, where_null: None, copies: None },
+        client_values: Writes::default(),
+        replay: Replay { statement: first.statement, updates, where_null: None, copies: None, columns: Vec::new() },
         emptied: BTreeSet::new(),
     })
-}
-
-/// The initial value that an added column has in existing rows, as a literal.
-pub(in crate::plan) fn initial_value(column: &Column) -> Option<String> {
-    match &column.default {
-        ColumnDefault::None if column.nullable || column.generated.is_some() || column.auto_increment => None,
-        ColumnDefault::None => match &column.data_type.base {
-            BaseType::Char | BaseType::VarChar => Some("''".to_owned()),
-            base if base.is_numeric() => Some("0".to_owned()),
-            _ => None,
-        },
-        _ => literal_default(column),
-    }
-}
-
-/// The default of a column, where a stored value equals it for certain.
-fn literal_default(column: &Column) -> Option<String> {
-    match &column.default {
-        ColumnDefault::Null => Some("NULL".to_owned()),
-        // These literals do not compare reliably: beside other values b'0' is a string, and 0.1 is not exact as a FLOAT.
-        ColumnDefault::Literal(text) if !matches!(column.data_type.base, BaseType::Bit | BaseType::Float) => {
-            Some(text.clone())
-        }
-        _ => None,
-    }
-}
-
-/// A trigger condition: an INSERT may have given the column a value other than its default.
-pub(in crate::plan) fn non_default_condition(column: &Column) -> String {
-    let name = quote_name(&column.name);
-    literal_default(column).map_or_else(|| "TRUE".to_owned(), |value| format!("NOT (NEW.{name} <=> {value})"))
 }
 
 /// A trigger condition: the UPDATE has changed one of these columns. Both values and bytes are compared, because a collation
@@ -353,23 +335,4 @@ pub(in crate::plan) fn changed_condition<'a>(columns: impl IntoIterator<Item = &
         format!("NOT (NEW.{0} <=> OLD.{0} AND CAST(NEW.{0} AS BINARY) <=> CAST(OLD.{0} AS BINARY))", quote_name(name))
     };
     columns.into_iter().map(one).collect::<Vec<_>>().join(" OR ")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::plan::tests::column;
-
-    #[test]
-    fn the_first_value_is_known_unless_the_server_computes_it() {
-        for (definition, expected) in [
-            ("INT", Some("NULL")),
-            ("INT NOT NULL", Some("0")),
-            ("CHAR(2) NOT NULL", Some("''")),
-            ("INT AUTO_INCREMENT PRIMARY KEY", None),
-            ("DATETIME DEFAULT NOW()", None),
-        ] {
-            assert_eq!(initial_value(&column(definition)).as_deref(), expected, "{definition}");
-        }
-    }
 }

@@ -1,4 +1,4 @@
-//! The SQL of a watch's triggers.
+//! The SQL of a watch's triggers, and the records that they write.
 
 use super::replay::changed_condition;
 use super::wanted::{Replayed, Writes};
@@ -9,11 +9,54 @@ use crate::sql::quote_name;
 
 /// The table in the journal's database into which the triggers write.
 pub(crate) const WRITTEN_KEYS_TABLE: &str = "written_key";
-/// Follows a watch's name in the records of rows that keep what was written to them, and get no replay.
-pub(crate) const NO_REPLAY_SUFFIX: &str = " kept";
+/// How a trigger of format 8 ends if its fence lets a write to the backfill's own columns pass.
+pub(crate) const UNFENCED_ENDING: &str = ")); END IF; END";
 
 const REJECT_WRITE_SIGNAL: &str = "SIGNAL SQLSTATE 'HY000' SET MYSQL_ERRNO = 1205, MESSAGE_TEXT = 'A schema migration holds this table; \
                       try restarting transaction';";
+
+/// What a row of [`WRITTEN_KEYS_TABLE`] says. Triggers write the first three kinds, and the run writes the others.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum WatchRecord {
+    /// A client has written the row. Behind a fence, the record has no key.
+    Written,
+    /// A client has stored a value of its own in the row's new columns.
+    ClientValue,
+    /// A client has changed a row's key. The record has the old key, and then the new one.
+    KeyChange,
+    /// The row differs from what the backfill computes, and no trigger has recorded why.
+    Doubted,
+    /// The user has chosen to keep what the row holds.
+    Kept,
+    /// Digests of a fenced source's rows, from when the fence went up.
+    Digests,
+    /// What shows whether writes can have passed the triggers.
+    Signs,
+}
+
+impl WatchRecord {
+    /// The value of the column `watch` in a record of this kind.
+    pub(crate) fn tag(self, watch: &str) -> String {
+        let suffix = match self {
+            Self::Written => "",
+            Self::ClientValue => " kept",
+            Self::KeyChange => " moved",
+            Self::Doubted => " doubted",
+            Self::Kept => " accepted",
+            Self::Digests => " start",
+            Self::Signs => " signs",
+        };
+        format!("{watch}{suffix}")
+    }
+
+    /// The kinds that a replay has yet to deal with.
+    pub(crate) const PENDING: [Self; 3] = [Self::Written, Self::ClientValue, Self::Doubted];
+
+    /// The condition for a watch's records of these kinds.
+    pub(crate) fn condition(kinds: &[Self], watch: &str) -> String {
+        format!("watch IN ('{}')", Vec::from_iter(kinds.iter().map(|kind| kind.tag(watch))).join("', '"))
+    }
+}
 
 /// Where a watch records writes.
 #[derive(Clone, Copy)]
@@ -25,47 +68,60 @@ pub(crate) struct RecordTable<'a> {
 
 impl RecordTable<'_> {
     /// `key` selects the literals of a row's key. It is empty where the row is unknown.
-    fn insert(self, suffix: &str, key: &str) -> String {
-        let Self { home, watch } = self;
-        format!(
-            "INSERT INTO {}.{WRITTEN_KEYS_TABLE} (watch, row_key) VALUES ('{watch}{suffix}', JSON_ARRAY({key}));",
-            quote_name(home)
-        )
+    fn insert(self, kind: WatchRecord, key: &str) -> String {
+        let (home, tag) = (quote_name(self.home), kind.tag(self.watch));
+        format!("INSERT INTO {home}.{WRITTEN_KEYS_TABLE} (watch, row_key) VALUES ('{tag}', JSON_ARRAY({key}));")
     }
 
-    /// The statements by which the trigger for `event` records a write. Where rows are copied, a key that goes counts too.
-    fn record(self, event: &str, suffix: &str, replay: Option<&Replay>) -> String {
-        let parts = replay.and_then(|replay| replay.updates.first()).map(|update| &update.parts);
-        let insert = |row: &str| {
-            self.insert(suffix, &parts.map_or_else(String::new, |parts| parts.trigger_key_literals_sql(row)))
+    /// The statement by which the trigger for `event` records a write.
+    fn record(self, event: &str, kind: WatchRecord, replay: Option<&Replay>) -> String {
+        let row = if event == "DELETE" { "OLD." } else { "NEW." };
+        let first = replay.and_then(|replay| replay.updates.first());
+        self.insert(kind, &first.map_or_else(String::new, |update| update.parts.trigger_key_literals_sql(row)))
+    }
+
+    /// The statement that records an UPDATE of the key. The copies under the old key must go, and a client's value moves along.
+    fn record_key_change(self, replay: &Replay) -> Option<String> {
+        let parts = &replay.updates.first().filter(|_| replay.needs_check())?.parts;
+        let [old, new] = ["OLD.", "NEW."].map(|row| parts.trigger_key_literals_sql(row));
+        let insert = match replay.copies {
+            Some(_) => self.insert(WatchRecord::Written, &old),
+            None => self.insert(WatchRecord::KeyChange, &format!("{old}, {new}")),
         };
-        match (event, parts) {
-            ("DELETE", _) => insert("OLD."),
-            ("UPDATE", Some(parts)) if replay.is_some_and(|replay| replay.copies.is_some()) => {
-                let moves = changed_condition(parts.key.iter().map(|column| &column.name));
-                format!("IF {moves} THEN {} END IF; {}", insert("OLD."), insert("NEW."))
-            }
-            _ => insert("NEW."),
-        }
+        Some(format!("IF {} THEN {insert} END IF;", changed_condition(parts.key.iter().map(|column| &column.name))))
     }
 
     /// The table is absent where the triggers were restored from a dump, without the journal.
     fn handlers(self) -> String {
         let absent = Handler::TableAbsent { database: Some(self.home), table: WRITTEN_KEYS_TABLE, then: "" };
-        let record = format!("{absent} {}", self.insert("", ""));
+        let record = format!("{absent} {}", self.insert(WatchRecord::Written, ""));
         format!("{absent} {}", Handler::ColumnGone { record: &record })
     }
 
-    /// The text of a watch trigger that a release up to format 7 has written, with today's handlers.
-    pub(crate) fn with_current_handlers(self, trigger: &str) -> String {
+    /// The text of a watch trigger that an earlier release has written, with today's handlers and a fence on all that it records.
+    pub(crate) fn made_safe(self, trigger: &str) -> String {
         let handlers = if trigger.contains(WRITTEN_KEYS_TABLE) { self.handlers() } else { reject_only_handlers() };
-        trigger.replacen(unsafe_handler::WATCH_HANDLER, &handlers, 1)
+        let trigger = trigger.replacen(unsafe_handler::WATCH_HANDLER, &handlers, 1);
+        match trigger
+            .strip_suffix(UNFENCED_ENDING)
+            .filter(|_| trigger.contains(&WatchRecord::ClientValue.tag(self.watch)))
+        {
+            Some(head) => {
+                format!("{head})); {} END IF; END", reject(&format!("{OWN_SESSION_VARIABLE} IS NULL"), self.watch))
+            }
+            None => trigger,
+        }
     }
 }
 
 /// A trigger that only rejects writes uses no table. If a column of its key is gone, so is that key.
 fn reject_only_handlers() -> String {
     Handler::ColumnGone { record: "" }.to_string()
+}
+
+/// The statement that rejects a write which meets the condition, while the watch's fence is up.
+fn reject(condition: &str, watch: &str) -> String {
+    format!("IF ({condition}) AND IS_USED_LOCK('{watch}') IS NOT NULL THEN {REJECT_WRITE_SIGNAL} END IF;")
 }
 
 /// What the triggers of one watch do.
@@ -80,33 +136,60 @@ pub(in crate::plan) struct WatchTriggers<'a> {
 impl WatchTriggers<'_> {
     pub(in crate::plan) fn objects(&self) -> Vec<GuardObject> {
         let none = Writes::default();
-        let (watched, kept) = self.replayed.map_or((self.fenced, &none), |it| (&it.watched, &it.kept));
-        let events = watched.by_event().into_iter().zip(self.fenced.by_event()).zip(kept.by_event());
-        let trigger = |(((event, watched), (_, fenced)), (_, kept))| Some(self.object(event, watched?, fenced, kept));
+        let (watched, own_value) = self.replayed.map_or((self.fenced, &none), |it| (&it.watched, &it.client_values));
+        let events = watched.by_event().into_iter().zip(self.fenced.by_event()).zip(own_value.by_event());
+        let trigger = |(((event, watched), (_, fenced)), (_, own))| Some(self.object(event, watched?, fenced, own));
         events.filter_map(trigger).collect()
     }
 
-    fn object(&self, event: &str, watched: &str, fenced: Option<&str>, kept: Option<&str>) -> GuardObject {
+    fn object(&self, event: &str, watched: &str, fenced: Option<&str>, client_value: Option<&str>) -> GuardObject {
         let Self { name, table, records, replayed, .. } = *self;
-        let record = |suffix: &str| {
-            let replay = replayed.map(|it| &it.replay);
-            records.map_or_else(String::new, |records| records.record(event, suffix, replay) + " ")
-        };
-        let otherwise =
-            kept.map_or_else(String::new, |kept| format!("ELSEIF {kept} THEN {}", record(NO_REPLAY_SUFFIX)));
-        let trigger = format!("{name}_{}", event.to_ascii_lowercase());
+        let replay = replayed.map(|it| &it.replay);
+        let mut steps = Vec::new();
+        if let Some(records) = records {
+            steps.extend(replay.filter(|_| event == "UPDATE").and_then(|replay| records.record_key_change(replay)));
+            let record = |kind| records.record(event, kind, replay);
+            steps.push(match client_value {
+                Some(own) => format!(
+                    "IF {own} THEN {} ELSE {} END IF;",
+                    record(WatchRecord::ClientValue),
+                    record(WatchRecord::Written)
+                ),
+                None => record(WatchRecord::Written),
+            });
+        }
         // The trigger records the key before it tests the lock, so that raising the fence can wait for uncommitted records.
+        steps.push(reject(fenced.unwrap_or("FALSE"), name));
+        let trigger = format!("{name}_{}", event.to_ascii_lowercase());
         let create = format!(
             "CREATE OR REPLACE TRIGGER {}.{} AFTER {event} ON {} FOR EACH ROW BEGIN {} \
-             IF {OWN_SESSION_VARIABLE} IS NULL AND ({watched}) THEN {}\
-             IF ({}) AND IS_USED_LOCK('{name}') IS NOT NULL THEN {REJECT_WRITE_SIGNAL} END IF; {otherwise}END IF; END",
+             IF {OWN_SESSION_VARIABLE} IS NULL AND ({watched}) THEN {} END IF; END",
             quote_name(&table.database),
             quote_name(&trigger),
             table.quoted(),
             records.map_or_else(reject_only_handlers, RecordTable::handlers),
-            record(""),
-            fenced.unwrap_or("FALSE"),
+            steps.join(" "),
         );
         GuardObject { database: table.database.clone(), name: trigger, create }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_trigger_of_format_8_gets_a_fence_on_the_writes_to_new_columns() {
+        let records = RecordTable { home: "home", watch: "w" };
+        let old = format!(
+            "BEGIN IF a THEN DO 0; ELSEIF b THEN {} END IF; END",
+            records.insert(WatchRecord::ClientValue, "f(k)")
+        );
+        let safe = records.made_safe(&old);
+        assert!(
+            safe.ends_with("try restarting transaction'; END IF; END IF; END") && safe.contains("f(k))); IF (@"),
+            "{safe}"
+        );
+        assert_eq!(records.made_safe(&safe), safe);
     }
 }

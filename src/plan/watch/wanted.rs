@@ -48,9 +48,12 @@ pub(in crate::plan) enum Purpose {
     /// A column that a backfill has filled becomes NOT NULL.
     NotNull { column: String },
     /// Chunks follow a primary key that clients may change.
-    Key,
+    Key {
+        /// A row that the chunks miss would lose its source. So the key is held even if the plan expects no chunks.
+        loses_source: bool,
+    },
     /// A foreign key or unique index is off until a later statement adds it again.
-    KeyGap { key: String },
+    KeyGap { key: String, is_foreign: bool },
     /// A trigger is dropped, and a later statement creates its successor.
     TriggerGap,
 }
@@ -77,10 +80,10 @@ pub struct WantedWatch {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in crate::plan) struct Replayed {
     pub(in crate::plan) replay: Replay,
-    /// The writes after which a row needs the backfill again.
+    /// The writes after which a row may differ from what the backfill gives.
     pub(in crate::plan) watched: Writes,
-    /// Of the other writes, those after which a row may differ from what the backfill gives.
-    pub(in crate::plan) kept: Writes,
+    /// Those of them that store a value of the client's own in the backfill's columns.
+    pub(in crate::plan) client_values: Writes,
 }
 
 impl WantedWatch {

@@ -11,6 +11,7 @@ use super::triggers::{RecordTable, WatchTriggers};
 use super::wanted::{Purpose, Remover, Replayed, WantedWatch, Writes};
 use crate::ddl::Reason;
 use crate::plan::facts::TableName;
+use crate::plan::shadow_table::swaps::FOREIGN_KEY_GAP;
 use crate::plan::{
     Analysis, Execution, FencedSource, GUARD_PREFIX, Method, PlannedStatement, Situation, Strategy, Watch,
 };
@@ -25,9 +26,9 @@ pub(crate) const LOCK_RELEASED: &str = "lock-released";
 const FENCE_TOO_LONG: &str = "A fence would stop all writes to the table for too long.";
 
 impl Watch {
-    /// The fence that replaces LOCK TABLES on a table.
+    /// The fence that replaces a tool's LOCK TABLES on a table. It belongs to no run that could be resumed, and records nothing.
     pub(crate) fn of_lock(table: TableName) -> Self {
-        WantedWatch::of_lock(table, 0, 0).watch(0, None, "")
+        WantedWatch::of_lock(table, 0, 0).watch(0, None, None)
     }
 }
 
@@ -108,7 +109,7 @@ impl WantedWatch {
                 return self.without_triggers(long, "The backfill cannot be replayed on single rows.", situation);
             }
             (Purpose::Target { .. }, None) if long => return self.without_triggers(long, FENCE_TOO_LONG, situation),
-            (Purpose::KeyGap { .. }, None)
+            (Purpose::KeyGap { is_foreign: false, .. }, None)
                 if total_seconds(within) > Some(situation.policy.max_stall.as_secs_f64()) =>
             {
                 return self.without_triggers(long, FENCE_TOO_LONG, situation);
@@ -118,7 +119,10 @@ impl WantedWatch {
             }
             (_, None) => self.fence_reason(within),
         };
-        let mut watch = self.watch(number, replay, situation.home);
+        // A stop ends a fence. Where the backfill can be checked, `resume` replays it on what clients have written since.
+        let after_stop = self.replay.as_ref().filter(|it| it.replay.why_not_recomputable(analysis.dialect).is_none());
+        let mut watch = self.watch(number, replay.or(after_stop), Some(situation.home));
+        watch.replays_only_after_stop = replay.is_none() && after_stop.is_some();
         let unchecked = match (&watch.replay, self.fenced_source(within, situation)) {
             (Some(replay), _) if replay.needs_check() => {
                 replay.why_not_recomputable(analysis.dialect).map(str::to_owned)
@@ -134,7 +138,7 @@ impl WantedWatch {
             let Self { table, from, .. } = self;
             let text = format!(
                 "Only triggers protect what clients write to {table} from statement {from} on. The backfill cannot be checked \
-                 before its source goes, because {why}."
+                 before its source goes, because {why}. The run stops if it finds a sign that a write has passed them."
             );
             Reason::new(ReasonCode::BackfillUnchecked, text)
         });
@@ -167,7 +171,10 @@ impl WantedWatch {
         let is_one_transaction = units.next().flatten().is_some_and(|first| units.all(|unit| unit == Some(first)));
         match self.purpose {
             Purpose::Source { by: Remover::RowChange, .. } => is_one_transaction,
-            Purpose::Key => !within.iter().any(is_chunked),
+            Purpose::Key { loses_source: false } => !within.iter().any(is_chunked),
+            Purpose::Key { loses_source: true } => {
+                within.iter().all(|one| one.rows().is_none_or(|it| it.parts.is_none()))
+            }
             // Over a roll, a copy or chunks, the tables are swapped with the key in force, or the user has accepted the gap.
             Purpose::KeyGap { .. } => {
                 within.iter().any(|one| is_chunked(one) || !matches!(one.method(), Method::Toi | Method::Rows))
@@ -245,7 +252,16 @@ impl WantedWatch {
                 );
                 Outcome::Unwatched(Some(Reason::new(ReasonCode::WritesFenced, text)))
             }
-            Purpose::KeyGap { key } => Outcome::Unwatched(Some(Reason::new(
+            Purpose::KeyGap { key, is_foreign: true } if !situation.accepts(FOREIGN_KEY_GAP) => {
+                Outcome::Refused(Reason::new(
+                    FOREIGN_KEY_GAP,
+                    format!(
+                        "The foreign key `{key}` would be off from statement {from} on. Clients could write orphans meanwhile, and \
+                     deletes would not cascade. {why} To run it as it is: --accept {FOREIGN_KEY_GAP}."
+                    ),
+                ))
+            }
+            Purpose::KeyGap { key, .. } => Outcome::Unwatched(Some(Reason::new(
                 ReasonCode::WritesFenced,
                 format!(
                     "The key `{key}` is off from statement {from} on. If a client's write breaks it meanwhile, this statement \
@@ -258,7 +274,7 @@ impl WantedWatch {
                     "From statement {from} to here, writes to {table} miss a trigger, as on a single server. {why}"
                 ),
             ))),
-            Purpose::Key => Outcome::Unwatched(Some(Reason::new(
+            Purpose::Key { .. } => Outcome::Unwatched(Some(Reason::new(
                 ReasonCode::WritesFenced,
                 format!(
                     "A row of {table} whose primary key a client changes meanwhile may be skipped, or changed twice. {why}"
@@ -296,16 +312,23 @@ impl WantedWatch {
         let time = total_seconds(within).map_or_else(String::new, |total| format!(", for about {}", seconds(total)));
         let Self { table, from, until, .. } = self;
         let (writes, why) = match &self.purpose {
-            Purpose::Source { what, .. } => (format!("writes to {what}"), "They would be lost with it.".to_owned()),
+            Purpose::Source { what, .. } => {
+                let others = match &self.replay {
+                    Some(_) => format!(", and changes of the other columns of {table} that the backfill uses,"),
+                    None if self.fenced != Writes::all() => ", and changes of that table's primary key,".to_owned(),
+                    None => String::new(),
+                };
+                (format!("writes to {what}{others}"), "They would be lost with it.".to_owned())
+            }
             Purpose::Target { what, .. } => (format!("writes to {table}"), format!("{what} is not filled yet.")),
             Purpose::NotNull { column } => (
                 format!("writes that leave `{column}` of {table} NULL"),
                 "The backfill cannot be replayed on them.".to_owned(),
             ),
-            Purpose::Key => {
+            Purpose::Key { .. } => {
                 (format!("changes of the primary key of {table}"), "The chunks would miss these rows.".to_owned())
             }
-            Purpose::KeyGap { key } => {
+            Purpose::KeyGap { key, .. } => {
                 (format!("writes to {table} that could break `{key}`"), "That key is off meanwhile.".to_owned())
             }
             Purpose::TriggerGap => (format!("writes to {table}"), "They would miss a trigger.".to_owned()),
@@ -320,19 +343,30 @@ impl WantedWatch {
         Reason::new(ReasonCode::WritesFenced, text)
     }
 
-    fn watch(&self, number: usize, replay: Option<&Replayed>, home: &str) -> Watch {
+    /// `home` is the journal's database, in which the triggers record writes.
+    fn watch(&self, number: usize, replay: Option<&Replayed>, home: Option<&str>) -> Watch {
         let Self { table, from, purpose, fenced, .. } = self;
-        // A stopped run blocks no writes, so the triggers record those that need a replay or that a later statement would destroy.
-        let records = replay.is_some() || matches!(purpose, Purpose::Source { .. });
-        let narrow = replay.is_none() && matches!(purpose, Purpose::Key | Purpose::NotNull { .. });
+        // A stopped run blocks no writes, so each fence records them. Only a NULL needs no record: the row check finds it.
+        let home = home.filter(|_| replay.is_some() || !matches!(purpose, Purpose::NotNull { .. }));
+        let narrow = replay.is_none() && matches!(purpose, Purpose::Key { .. } | Purpose::NotNull { .. });
         // Every LOCK TABLES on one table gets the same name, so that they share the triggers.
         let digest = hex::encode(
             &Sha256::digest(format!("{table} {}", if *purpose == Purpose::Lock { 0 } else { number + 1 }))[..4],
         );
         let name = format!("{GUARD_PREFIX}w{digest}");
-        let record_table = records.then_some(RecordTable { home, watch: &name });
-        let triggers = WatchTriggers { name: &name, table, records: record_table, fenced, replayed: replay }.objects();
-        let replay = replay.map(|it| it.replay.clone());
-        Watch { name, table: table.clone(), from: *from, triggers, records, narrow, replay, fenced_source: None }
+        let records = home.map(|home| RecordTable { home, watch: &name });
+        let triggers = WatchTriggers { name: &name, table, records, fenced, replayed: replay }.objects();
+        Watch {
+            name,
+            table: table.clone(),
+            from: *from,
+            triggers,
+            records: home.is_some(),
+            narrow,
+            replay: replay.map(|it| it.replay.clone()),
+            replays_only_after_stop: false,
+            destroys_nothing: !matches!(purpose, Purpose::Source { for_good: true, .. }),
+            fenced_source: None,
+        }
     }
 }

@@ -8,7 +8,7 @@ use crate::plan::{Method, Plan};
 use crate::report::run::{COPY_PROVEN, comparison_summary, headline, next_step};
 use crate::report::style::count;
 use crate::report::track::{Note, Stage, stage_of};
-use crate::run::{Outcome, Record, Rotation, RunKind, RunState, RunSummary};
+use crate::run::{Outcome, Record, Rotation, RunKind, RunState, RunSummary, WayOn};
 use crate::text::seconds;
 use crate::upgrade::Entry;
 
@@ -44,7 +44,7 @@ pub(super) fn verdict(story: &Story, summary: &RunSummary, plan: Option<&Plan>) 
         RunState::Refused => ("bad", "Refused", None),
         RunState::Unobservable => ("bad", "Not begun", None),
         RunState::Forgotten => ("", "Closed by hand", None),
-        _ => ("bad", "A person must look", outcome.and_then(next_step)),
+        _ => ("bad", "A person must look", outcome.and_then(|outcome| next_step(outcome, WayOn::Resume))),
     };
     let sentence = match (story.kind, story.state, outcome) {
         (_, RunState::Running, _) => "",

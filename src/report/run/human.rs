@@ -6,7 +6,7 @@ use crate::event::{CopyPace, Event, Seconds, Stamped, UpgradeEvent};
 use crate::report::style::count;
 use crate::report::{Style, page, printable};
 use crate::run::hang::Hang;
-use crate::run::{Direction, Ending, Outcome, Standing};
+use crate::run::{Direction, Ending, Outcome, Standing, WayOn};
 use crate::text::thousands;
 
 /// A line for the log, or one that is replaced by the next.
@@ -190,8 +190,10 @@ pub(crate) fn hang(hang: &Hang, style: Style) -> String {
 }
 
 /// The next command, and what it does.
-pub(crate) fn next_step(outcome: Outcome) -> Option<(&'static str, &'static str)> {
+pub(crate) fn next_step(outcome: Outcome, way_on: WayOn) -> Option<(&'static str, &'static str)> {
     match outcome {
+        Outcome::Resumable if way_on == WayOn::Choose => None,
+        Outcome::Resumable if way_on == WayOn::Abort => Some(("schema abort", "ends it, and keeps what has run")),
         Outcome::Resumable => Some(("schema resume", "finishes it; `schema abort` ends it as safely as possible")),
         Outcome::Unknown => Some(("schema verify", "shows what differs; then `schema resume` or `schema abort`")),
         _ => None,
@@ -259,7 +261,7 @@ pub fn answer(
     if ending.outcome == Outcome::Resumable && ending.error.is_some() && !ending.keeps_copy {
         let _ = writeln!(page, "  If the statement is wrong, correct the file and run the same `schema apply` again.");
     }
-    if let Some((command, does)) = next_step(ending.outcome) {
+    if let Some((command, does)) = next_step(ending.outcome, ending.way_on) {
         let _ = writeln!(page, "  Next: {command}   ({does})");
     }
     page

@@ -126,7 +126,7 @@ fn last_fenced_pass(plan: &Plan, pass: usize) -> Option<usize> {
     let mut last = None;
     loop {
         let reached = end(last.unwrap_or(pass))?;
-        let lifts = |one: &&PlannedStatement| one.watches.iter().any(|it| it.replay.is_none() && it.from <= reached);
+        let lifts = |one: &&PlannedStatement| one.watches.iter().any(|it| it.fences_throughout() && it.from <= reached);
         let until = plan.statements.iter().filter(|one| one.index > passed).rfind(lifts)?.index;
         let now =
             (pass..plan.passes.len()).find(|later| end(*later) >= Some(until)).or(plan.passes.len().checked_sub(1));

@@ -31,6 +31,24 @@ impl Mark {
     }
 }
 
+/// How much of a row change is committed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Stage {
+    NotBegun,
+    HalfWay,
+    Done,
+}
+
+/// `unit` is the index of the transaction's first statement.
+pub(crate) async fn stage_of(cx: &mut Context<'_>, unit: usize) -> Result<Stage, ClusterError> {
+    let marks = Marks::of(cx, unit).await?;
+    Ok(match marks.read(cx.nodes.writer_observer().await?).await? {
+        None => Stage::NotBegun,
+        Some(Mark { done: true, .. }) => Stage::Done,
+        Some(_) => Stage::HalfWay,
+    })
+}
+
 /// Reads and writes the progress mark of one row change.
 pub(super) struct Marks {
     table: String,

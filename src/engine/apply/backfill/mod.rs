@@ -41,8 +41,8 @@ mod whole_limits;
 
 use std::time::Duration;
 
-pub(crate) use marks::forget_mark;
 use marks::{Mark, Marks};
+pub(crate) use marks::{Stage, forget_mark, stage_of};
 pub(crate) use retries::Retries;
 pub(super) use retries::is_lock_conflict;
 use scope::Scope;
@@ -401,9 +401,14 @@ fn report_started(reporter: &Reporter<'_>, node: &str, statement: &PlannedStatem
 
 /// The SQL that begins a transaction with `start`. A single statement runs in READ COMMITTED unless the migration sets an isolation level.
 /// That avoids read and gap locks, for which clients on other nodes would keep aborting it, and for which INSERTs would wait.
+/// Only [`RowWork::locks_source`] asks for those locks.
 pub(crate) fn begin_sql(statement: &PlannedStatement, is_alone: bool, start: &str) -> String {
-    let own_isolation = statement.rows().is_some_and(|rows| rows.own_isolation);
-    let level = if is_alone && !own_isolation { "SET TRANSACTION ISOLATION LEVEL READ COMMITTED; " } else { "" };
+    let level = match statement.rows() {
+        Some(rows) if rows.own_isolation => "",
+        Some(rows) if rows.locks_source => "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; ",
+        _ if is_alone => "SET TRANSACTION ISOLATION LEVEL READ COMMITTED; ",
+        _ => "",
+    };
     format!("{level}{start}")
 }
 

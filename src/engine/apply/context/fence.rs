@@ -17,6 +17,8 @@ pub(crate) struct Watcher {
     pub(crate) removed: BTreeSet<String>,
     /// The watches whose backfills have passed their check since the run last waited.
     pub(crate) checked: BTreeSet<String>,
+    /// The codes that this `resume` has accepted, in answer to a stop.
+    pub(crate) answers: Vec<String>,
 }
 
 /// The named locks, held on every node, that make watch triggers reject client writes.

@@ -18,7 +18,7 @@ use crate::engine::runtime::journal_writer::JournalError;
 use crate::engine::runtime::signals::{Signals, Stop};
 use crate::event::Event;
 use crate::plan::{Method, Plan};
-use crate::run::{Action, Answer, Command, Effect, Ending, Fault, FaultKind, Input, Machine, Outcome, State};
+use crate::run::{Action, Answer, Command, Effect, Ending, Fault, FaultKind, Input, Machine, Outcome, State, WayOn};
 
 /// Runs the state machine to its end. Returns the ending, and the node at which the first fault occurred.
 pub(crate) async fn drive(
@@ -45,6 +45,7 @@ pub(crate) async fn drive(
                         outgrown: false,
                         lacks_node: false,
                         keeps_copy: false,
+                        way_on: WayOn::Resume,
                         statements: Vec::new(),
                     },
                     stopped_at,

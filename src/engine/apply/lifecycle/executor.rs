@@ -21,7 +21,7 @@ use crate::engine::apply::step::turn::{self, Turns};
 use crate::engine::apply::step::{
     checkpoint, conversion_window, guards, members, preflight, stall_limit, temporary_triggers,
 };
-use crate::engine::apply::watch::write_watch;
+use crate::engine::apply::watch::{catch_up, signs, write_watch};
 use crate::engine::apply::{session, trigger_cache, verify};
 use crate::engine::runtime::signals::Stop;
 use crate::plan::files::footprint::RunFootprint;
@@ -137,6 +137,12 @@ impl<'a> Executor<'a> {
                 }
                 Action::Checkpoint(before) => {
                     write_watch::lower_ended(cx.pass, &mut cx.watcher).await;
+                    if is_pass_starting(state)
+                        && let Err(error) = Box::pin(signs::follow_own_ddl(cx)).await
+                    {
+                        // The pass tries again, and reports an error.
+                        tracing::info!("The signs of the watched tables could not be noted: {error}");
+                    }
                     // The end of the run repeats this, and reports an error.
                     let _ = cx.sender().drop_discarded().await;
                     if before == Before::Swap {
@@ -253,13 +259,13 @@ async fn before_first_node(cx: &mut Context<'_>, state: &State) -> Result<(), An
     if !is_pass_starting(state) {
         return Ok(());
     }
-    write_watch::begin(cx).await?;
+    write_watch::begin(cx, false).await?;
     session::run_steps_before_ddl(cx).await?;
     if state.method.guards() != Extent::Whole && cx.pass.statements().iter().any(|one| one.guards().is_some()) {
         return Ok(());
     }
     Box::pin(verify::rows::compare_fenced_tables(cx)).await?;
-    write_watch::catch_up(cx, false).await?;
+    catch_up::catch_up(cx, false).await?;
     if write_watch::needs_final_replay(cx.pass) || write_watch::ends_in_swap(cx.pass) {
         Ok(())
     } else {
@@ -291,7 +297,7 @@ async fn prepare_for_toi(cx: &mut Context<'_>, state: &State) -> Answer {
         return cleared;
     }
     let fenced = async {
-        write_watch::catch_up(cx, true).await?;
+        catch_up::catch_up(cx, true).await?;
         preflight::late_checks(&cx.nodes, cx.pass).await
     };
     let Err(failure) = fenced.await else { return cleared };

@@ -3,21 +3,15 @@
 use tokio::time::Instant;
 
 use crate::cluster::ClusterError;
-use crate::engine::apply::backfill::{Count, run_unit, with_progress};
-use crate::engine::apply::context::Context;
-use crate::engine::apply::watch::write_watch;
+use crate::engine::apply::backfill::{Count, Stage, run_unit, stage_of, with_progress};
+use crate::engine::apply::context::{Context, answer_for_error};
+use crate::engine::apply::watch::{catch_up, write_watch};
 use crate::event::Event;
 use crate::run::Answer;
 
 /// Runs the DML of the current pass, skipping what its progress mark shows as committed.
 pub(crate) async fn run(cx: &mut Context<'_>) -> Answer {
-    if let Err(failure) = write_watch::begin(cx).await {
-        return failure;
-    }
-    // Handle the recorded client writes first: this statement may destroy rows that an earlier one has not seen.
-    if write_watch::ends_here(cx.pass)
-        && let Err(failure) = write_watch::catch_up(cx, true).await
-    {
+    if let Err(failure) = Box::pin(prepare_watches(cx)).await {
         return failure;
     }
     let statements = cx.pass.statements();
@@ -37,5 +31,19 @@ pub(crate) async fn run(cx: &mut Context<'_>) -> Answer {
         }
         // It is unknown whether the last transaction committed. The progress mark will show it.
         Err(error) => Answer::Unsure(error.to_string()),
+    }
+}
+
+/// Deals with the recorded writes of clients first: this statement may destroy rows that an earlier one has not seen.
+async fn prepare_watches(cx: &mut Context<'_>) -> Result<(), Answer> {
+    let stage = match write_watch::tables(cx.pass).next() {
+        Some(_) => stage_of(cx, cx.pass.first_index()).await.map_err(answer_for_error)?,
+        None => Stage::NotBegun,
+    };
+    write_watch::begin(cx, stage != Stage::NotBegun).await?;
+    match stage {
+        Stage::NotBegun if write_watch::ends_here(cx.pass) => catch_up::catch_up(cx, true).await,
+        Stage::HalfWay => catch_up::before_rest_of_rows(cx).await,
+        Stage::NotBegun | Stage::Done => Ok(()),
     }
 }

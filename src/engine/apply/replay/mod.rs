@@ -1,167 +1,238 @@
-//! Repeats a backfill on just the rows that clients wrote since it ran. Triggers (`write_watch`) have recorded their keys.
+//! Brings the rows that clients have written up to date with a backfill, and proves that no other row is out of date.
+//!
+//! The triggers of a watch leave [`records`] of what clients write. [`Replayer::replay_recorded`] works these off, and
+//! [`Replayer::check_all_rows`] then computes the whole backfill again, as if there were no triggers. Both find their rows on a
+//! [`scratch_copy`], which locks nothing. Both hand them to a [`batch`], where one [`verdict`] decides whether a row may change.
 
-pub(crate) mod recompute;
+mod batch;
+mod cells;
+pub(crate) mod records;
+mod scratch_copy;
+pub(crate) mod verdict;
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
+use std::time::Duration;
 
-use super::backfill::ranges::{Key, estimated_rows, keys};
+use tokio::time::{Instant, sleep};
+
+use super::backfill::chunk_size::ChunkSize;
+use super::backfill::progress::ScanProgress;
+use super::backfill::ranges::{Key, Ranges, estimated_rows, keys, last_key};
 use super::backfill::throttle::Throttle;
-use super::backfill::{Retries, begin_sql, commit, is_lock_conflict, is_too_large};
+use super::backfill::walk::KeyWalk;
 use super::context::Context;
-use super::context::fence::Fence;
-use super::context::migration_session::{MigrationSession, TEXT_NOT_JOURNALED};
+use super::context::migration_session::{MigrationSession, text_not_journaled_error};
 use crate::cluster::ClusterError;
-use crate::plan::{PlannedStatement, Replay, WRITTEN_KEYS_TABLE, Watch};
+use crate::dml::Chunks;
+use crate::engine::shadow_table::surroundings::definition;
+use crate::event::ScanKind;
+use crate::plan::{Replay, Watch, WatchRecord};
 use crate::sql::quote_name;
+use cells::Cells;
+use records::{Records, Row};
+use scratch_copy::ScratchCopy;
+pub(crate) use verdict::Conflict;
+use verdict::Judge;
 
-/// How many rows one replay transaction handles.
+/// Aria keeps no undo log. Under READ COMMITTED a copy of rows locks none, and each query sees the latest records.
+const SETUP: &str = "SET SESSION default_tmp_storage_engine = IFNULL(@@enforce_storage_engine, 'Aria'), sql_safe_updates = 0, \
+                     autocommit = 1, sql_select_limit = DEFAULT; SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED; \
+                     SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1";
+/// The most rows that one transaction replays.
 const BATCH: usize = 100;
-/// How many records are read at once. A row is replayed once for all of its records among them.
-const RECORDS_PER_READ: usize = 2000;
+/// The most keys in one condition. The server would turn a list of 1,000 into a subquery.
+const KEYS_PER_QUERY: usize = 500;
+/// An application may write the old and the new column in two statements. It gets this long for the second one.
+const SECOND_LOOK_AFTER: Duration = Duration::from_millis(200);
 
-/// A row's key, and the ids of its records.
-type Recorded = (Key, Vec<u64>);
-
-/// Replays a watch's backfill on the client writes recorded so far, and returns their number. Without a backfill, only counts.
-pub(crate) async fn replay_recorded_writes(cx: &mut Context<'_>, watch: &Watch) -> Result<u64, ClusterError> {
-    let table = format!("{}.{WRITTEN_KEYS_TABLE}", cx.run.writer.database());
-    // Without the hint a DELETE may scan the table. That would wait for each new record, and might never reach the last.
-    let records = format!("{table} FORCE INDEX (PRIMARY) WHERE watch = '{}'", watch.name);
-    let sql = format!("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT COUNT(*), IFNULL(MAX(id), 0) FROM {records}");
-    let found = cx.nodes.writer_observer().await?.query(&sql).await?;
-    let Some(found) = found.first() else { return Ok(0) };
-    let (count, last): (u64, u64) = (found.get(0)?, found.get(1)?);
-    // Writes that no fence rejects go on adding records, and need not commit in the order of their ids.
-    let records = format!("{records} AND id <= {last}");
-    let replay = watch.replay.as_ref().filter(|_| count > 0);
-    let Some((replay, statement)) = replay.and_then(|replay| Some((replay, cx.plan.statement(replay.statement)?)))
-    else {
-        return Ok(count);
-    };
-    if replay.updates.iter().any(|update| update.sql.is_empty()) {
-        return Err(ClusterError::Unsupported(TEXT_NOT_JOURNALED.to_owned()));
-    }
-    let mut open = MigrationSession::open_separate(&cx.nodes, cx.plan, statement).await?;
-    // The server looks the keys up only if they are few of the table's. A scan would wait for every client's row.
-    let most = match replay.updates.first() {
-        Some(update) => BATCH.min(estimated_rows(&mut open.session, &update.parts).await? as usize / 10),
-        None => BATCH,
-    };
-    let mut replayer =
-        Replayer { open, replay, statement, table: &table, records: &records, throttle: Throttle::new() };
-    let ended = replayer.replay_all(cx, most.max(1)).await;
-    replayer.open.session.close().await;
-    ended
+/// What a replay or a check has done.
+#[derive(Default)]
+pub(crate) struct Findings {
+    /// The rows on which the backfill has run again.
+    pub(crate) replayed: u64,
+    /// The rows that differ, and that only the user's answer may change.
+    pub(crate) conflicts: Vec<Conflict>,
 }
 
-struct Replayer<'a> {
+/// A session that runs one watch's backfill again.
+pub(crate) struct Replayer<'a> {
     open: MigrationSession,
     replay: &'a Replay,
-    statement: &'a PlannedStatement,
-    /// The quoted table of the records, and the same with the condition for those that are due.
-    table: &'a str,
-    records: &'a str,
+    /// The table whose keys the triggers record.
+    source: &'a Chunks,
+    records: Records<'a>,
+    copy: ScratchCopy<'a>,
+    cells: Cells<'a>,
+    judge: Judge,
+    batch_size: usize,
     throttle: Throttle,
+    findings: Findings,
 }
 
-impl Replayer<'_> {
-    /// Returns the number of records.
-    async fn replay_all(&mut self, cx: &mut Context<'_>, most: usize) -> Result<u64, ClusterError> {
-        let mut done = 0;
-        loop {
-            let page = self
-                .open
-                .session
-                .query(&format!("SELECT id, row_key FROM {} ORDER BY id LIMIT {RECORDS_PER_READ}", self.records))
-                .await?;
-            let (mut by_key, mut count) = (BTreeMap::<Key, Vec<u64>>::new(), 0);
-            for row in page.iter() {
-                by_key.entry(recorded_key(&row.get::<String>(1)?)?).or_default().push(row.get(0)?);
-                count += 1;
-            }
-            // A row that clients write again and again would make each batch lose its conflict.
-            let (hot, cold): (Vec<Recorded>, _) = by_key.into_iter().partition(|(_, ids)| ids.len() > 2);
-            self.in_batches(cx, &cold, most).await?;
-            self.in_batches(cx, &hot, most).await?;
-            done += count as u64;
-            if count < RECORDS_PER_READ {
-                return Ok(done);
-            }
-        }
+impl<'a> Replayer<'a> {
+    pub(crate) async fn open(cx: &mut Context<'_>, watch: &'a Watch, replay: &'a Replay) -> Result<Self, ClusterError> {
+        let (plan, is_whole) = (cx.plan, replay.updates.iter().all(|update| !update.sql.is_empty()));
+        let (Some(first), Some(statement), true) = (replay.updates.first(), plan.statement(replay.statement), is_whole)
+        else {
+            return Err(text_not_journaled_error());
+        };
+        let (source, target) = (&first.parts, replay.copies.as_deref().unwrap_or(&first.parts));
+        let observer = cx.nodes.writer_observer().await?;
+        let source_table = definition(observer, &source.table).await?;
+        let target_table = if source.table == target.table {
+            source_table.clone()
+        } else {
+            definition(observer, &target.table).await?
+        };
+        let cells = Cells::of(&target_table, replay, target, plan.dialect());
+        let mut open = MigrationSession::open_separate(&cx.nodes, plan, statement).await?;
+        open.session.query_all(SETUP).await?;
+        // The server looks the keys up only if they are few of the table's. A scan would wait for every client's row.
+        let batch_size = (estimated_rows(&mut open.session, source).await? as usize / 10).clamp(1, BATCH);
+        Ok(Self {
+            open,
+            replay,
+            source,
+            records: Records::of(&cx.run, watch),
+            copy: ScratchCopy::of(&target_table, replay, target, plan.dialect()),
+            judge: Judge::new(&source_table, replay, &cells.names(), plan, &cx.watcher.answers),
+            cells,
+            batch_size,
+            throttle: Throttle::new(),
+            findings: Findings::default(),
+        })
     }
 
-    async fn in_batches(
-        &mut self,
-        cx: &mut Context<'_>,
-        mut rows: &[Recorded],
-        most: usize,
-    ) -> Result<(), ClusterError> {
-        let (mut size, mut retries) = (most, Retries::default());
-        while !rows.is_empty() {
-            let (batch, rest) = rows.split_at(size.min(rows.len()));
-            match self.batch(&cx.watcher.fence, batch).await {
-                Ok(()) => (rows, size, retries) = (rest, most.min(2 * size), Retries::default()),
-                Err(error) if (is_lock_conflict(&error) || is_too_large(&error)) && retries.are_left() => {
-                    self.open.session.roll_back().await?;
-                    size = batch.len().div_ceil(2);
-                    retries.back_off().await;
-                }
-                Err(error) => return Err(error),
-            }
-            self.throttle.wait_for_nodes(cx).await;
+    pub(crate) async fn close(self) -> Findings {
+        self.open.session.close().await;
+        self.findings
+    }
+
+    /// Deals with the pending records up to the id `last`. Writes that no fence rejects go on adding others.
+    pub(crate) async fn replay_recorded(&mut self, cx: &mut Context<'_>, last: u64) -> Result<(), ClusterError> {
+        let mut after = 0;
+        while let Some((rows, end)) = self.records.next_page(&mut self.open.session, after, last).await? {
+            self.records.follow_key_changes(&mut self.open.session).await?;
+            let outdated = self.without_current_rows(rows).await?;
+            // A row that clients write again and again would make each batch lose its conflict.
+            let (hot, cold): (Vec<Row>, _) = outdated.into_iter().partition(|row| row.records.len() > 2);
+            self.in_batches(cx, cold).await?;
+            self.in_batches(cx, hot).await?;
+            after = end;
+        }
+        self.look_again(cx).await
+    }
+
+    /// Deletes the records of the rows that hold what the backfill computes, and returns the others. So a row that a client
+    /// wrote before its chunk, or whose columns it wrote alike, is not locked, and fires no trigger.
+    async fn without_current_rows(&mut self, rows: Vec<Row>) -> Result<Vec<Row>, ClusterError> {
+        if self.replay.copies.is_some() || !self.replay.needs_check() {
+            return Ok(rows);
+        }
+        let mut current = BTreeSet::new();
+        for part in rows.chunks(KEYS_PER_QUERY) {
+            let keys = Vec::from_iter(part.iter().map(|row| row.key.clone()));
+            current.extend(self.copy.current_among(&mut self.open, &keys).await?);
+        }
+        let (current, outdated): (Vec<Row>, _) = rows.into_iter().partition(|row| current.contains(&row.key));
+        self.records.delete_with_retries(&mut self.open.session, &records::ids(&current)).await?;
+        Ok(outdated)
+    }
+
+    /// Judges once more the few rows that may have been between two statements of a client.
+    async fn look_again(&mut self, cx: &mut Context<'_>) -> Result<(), ClusterError> {
+        let conflicts = &mut self.findings.conflicts;
+        if conflicts.is_empty() || conflicts.len() > BATCH || conflicts.iter().any(|it| it.is_doubted) {
+            return Ok(());
+        }
+        let rows = Vec::from_iter(conflicts.drain(..).map(|conflict| conflict.row));
+        sleep(SECOND_LOOK_AFTER).await;
+        self.in_batches(cx, rows).await
+    }
+
+    /// Computes the backfill again for every row, and deals with those that hold something else.
+    /// `is_bypassed`: writes have passed the triggers, and no longer do.
+    pub(crate) async fn check_all_rows(&mut self, cx: &mut Context<'_>, is_bypassed: bool) -> Result<(), ClusterError> {
+        self.judge.is_bypassed = is_bypassed;
+        let last = last_key(&mut self.open.session, self.source).await?;
+        if let Some(last) = &last {
+            self.check_up_to(cx, last.clone()).await?;
+        }
+        if let Some(copies) = &self.replay.copies {
+            self.check_copies_beyond(cx, copies, last).await?;
+        }
+        self.look_again(cx).await
+    }
+
+    async fn check_up_to(&mut self, cx: &mut Context<'_>, last: Key) -> Result<(), ClusterError> {
+        let session = &mut self.open.session;
+        let expected = estimated_rows(session, self.source).await?;
+        let mut progress = ScanProgress::new(self.replay.statement, ScanKind::Proof, expected, 0);
+        let size = ChunkSize::for_scan(session.round_trip());
+        let mut walk = KeyWalk::new(Ranges::of(session, self.source).await?.for_reading(), size, None, last);
+        let mut rows = 0;
+        while !walk.is_done() {
+            let (end, began) = (walk.next_end(&mut self.open.session).await?, Instant::now());
+            let suspects = self.copy.suspects(&mut self.open, walk.last_done_key(), &end).await?;
+            rows = expected.min(rows + walk.size.size());
+            walk.adapt_to_work(began.elapsed().saturating_sub(4 * self.open.session.round_trip()));
+            walk.advance_to(end);
+            self.check_rows(cx, suspects).await?;
+            progress.report(&cx.run.reporter, rows);
+            self.throttle.wait(cx, &mut self.open.session).await;
         }
         Ok(())
     }
 
-    /// Replays the backfill on these rows and deletes their records, in one transaction.
-    async fn batch(&mut self, fence: &Fence, rows: &[Recorded]) -> Result<(), ClusterError> {
-        let Self { open, replay, statement, table, records, .. } = self;
-        let Some(parts) = replay.updates.first().map(|update| &update.parts) else { return Ok(()) };
-        let written = Vec::from_iter(rows.iter().map(|(key, _)| key.clone()));
-        let ids = Vec::from_iter(rows.iter().flat_map(|(_, ids)| ids).map(u64::to_string));
-        open.session.query_all(&begin_sql(statement, true, "START TRANSACTION")).await?;
-        // The records go first, so that the rows of clients are locked only briefly. A list of 1,000 would become a subquery.
-        for ids in ids.chunks(500) {
-            open.session.query(&format!("DELETE {table} FROM {records} AND id IN ({})", ids.join(", "))).await?;
+    /// The other direction of a move, where the walk has not covered it: copies whose key lies beyond the source's last one.
+    async fn check_copies_beyond(
+        &mut self,
+        cx: &mut Context<'_>,
+        copies: &Chunks,
+        mut after: Option<Key>,
+    ) -> Result<(), ClusterError> {
+        loop {
+            let range = copies.open_range(None, after.as_deref(), None);
+            let is_copy = Vec::from_iter(copies.key.iter().map(|it| format!("{} IS NOT NULL", quote_name(&it.name))));
+            let next = format!(
+                "WHERE {range} AND {} ORDER BY {} LIMIT {KEYS_PER_QUERY}",
+                is_copy.join(" AND "),
+                copies.order()
+            );
+            let mut suspects = keys(&mut self.open.session, copies, &next).await?;
+            let Some(last) = suspects.last().cloned() else { return Ok(()) };
+            suspects.dedup();
+            self.check_rows(cx, suspects).await?;
+            after = Some(last);
         }
-        let is_null = replay
-            .where_null
-            .as_ref()
-            .map_or_else(String::new, |column| format!(" AND {} IS NULL", quote_name(column)));
-        let there =
-            keys(&mut open.session, parts, &format!("WHERE {}{is_null} FOR UPDATE", parts.one_of(None, &written)))
-                .await?;
-        backfill_rows(open, replay, &written, &there).await?;
-        commit(fence, &mut open.session).await
     }
-}
 
-/// Runs the backfill on the rows that are `there`, after deleting the copies of all that were `written`.
-pub(super) async fn backfill_rows(
-    open: &mut MigrationSession,
-    replay: &Replay,
-    written: &[Key],
-    there: &[Key],
-) -> Result<(), ClusterError> {
-    if let Some(copies) = &replay.copies {
-        let sql = format!("DELETE FROM {} WHERE {}", copies.table.quoted(), copies.one_of(None, written));
-        open.session.execute(&sql, None).await?;
+    async fn check_rows(&mut self, cx: &mut Context<'_>, suspects: Vec<Key>) -> Result<(), ClusterError> {
+        if !suspects.is_empty() {
+            self.records.follow_key_changes(&mut self.open.session).await?;
+        }
+        self.in_batches(cx, suspects.into_iter().map(|key| Row { key, records: Vec::new() }).collect()).await
     }
-    for update in replay.updates.iter().filter(|_| !there.is_empty()) {
-        open.execute_narrowed(&update.sql, &update.parts.statement_on(&update.sql, there), false).await?;
-    }
-    Ok(())
-}
 
-/// A trigger records no key if it finds one of its columns gone.
-fn recorded_key(record: &str) -> Result<Key, ClusterError> {
-    match serde_json::from_str::<Key>(record) {
-        Ok(key) if !key.is_empty() => Ok(key),
-        Ok(_) => Err(ClusterError::Unsupported(
-            "A client has written a row while the table lacked a column of the backfill, so that row is unknown. End the run \
-             with `schema abort`, and run the backfill again."
-                .to_owned(),
-        )),
-        Err(error) => Err(ClusterError::Unsupported(format!("A recorded key cannot be read: {error}."))),
+    /// Records the rows in which clients have stored a value before the triggers were there. The chunks may skip these rows, and
+    /// the check could not tell who has written them.
+    pub(crate) async fn record_earlier_values(&mut self, cx: &mut Context<'_>) -> Result<(), ClusterError> {
+        let session = &mut self.open.session;
+        let (Some(has_value), Some(last)) = (self.cells.has_value_condition(), last_key(session, self.source).await?)
+        else {
+            return Ok(());
+        };
+        let size = ChunkSize::for_scan(session.round_trip());
+        let mut walk = KeyWalk::new(Ranges::of(session, self.source).await?.for_reading(), size, None, last);
+        while !walk.is_done() {
+            let (end, began) = (walk.next_end(session).await?, Instant::now());
+            let range = self.source.range(None, walk.last_done_key(), &end);
+            let written = keys(session, self.source, &format!("WHERE {range} AND {has_value}")).await?;
+            walk.adapt_to_work(began.elapsed().saturating_sub(session.round_trip()));
+            walk.advance_to(end);
+            self.records.add(session, WatchRecord::ClientValue, &written).await?;
+            self.throttle.wait(cx, session).await;
+        }
+        Ok(())
     }
 }

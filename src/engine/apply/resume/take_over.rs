@@ -64,7 +64,19 @@ pub struct Takeover<'a> {
 
 /// [`take_over`] with all its options.
 pub async fn take_over_as(
+    terms: Takeover<'_>,
+    connector: &Connector,
+    settings: &Settings,
+    sink: &mut dyn Listener,
+    signals: &mut Signals,
+) -> Result<Option<Ending>, Failure> {
+    take_over_with_answers(terms, &[], connector, settings, sink, signals).await
+}
+
+/// [`take_over_as`] with the `--accept` codes that answer the question at which the run has stopped.
+pub(crate) async fn take_over_with_answers(
     Takeover { way, gone, agreed, ignore_window }: Takeover<'_>,
+    answers: &[String],
     connector: &Connector,
     settings: &Settings,
     sink: &mut dyn Listener,
@@ -132,6 +144,7 @@ pub async fn take_over_as(
     run.reporter.recorder.restore_durations(before.map(|before| before.took).unwrap_or_default());
     let mut executor = Executor::new(Context { gtids, pacer, ..Context::new(run, &plan, nodes) });
     executor.cx.timings.measured = RunSummary::read(&found.run.summary).measured;
+    executor.cx.watcher.answers = answers.to_vec();
     executor.turns.out = rotation;
     executor.keeps_footprint = way == Way::Back && at_the_stop.is_some();
     executor.footprint = at_the_stop.or_else(|| RunFootprint::stored(&found.run.plan));

@@ -10,7 +10,7 @@ use crate::engine::apply::context::{Context, failed};
 use crate::engine::apply::step::value_proof::{copy_refusal, describe_found_rows};
 use crate::engine::apply::step::{old_snapshots, preflight};
 use crate::engine::apply::trigger_cache::reload;
-use crate::engine::apply::watch::write_watch;
+use crate::engine::apply::watch::{catch_up, write_watch};
 use crate::engine::shadow_table::own_triggers::has_mirrors;
 use crate::engine::shadow_table::preflight::leftover;
 use crate::engine::shadow_table::sequence::{Halt, Site};
@@ -48,7 +48,7 @@ impl ShadowTableDriver<'_> {
     pub(super) async fn backfill(&self, cx: &mut Context<'_>, table: &ShadowTable) -> Result<(), Halt> {
         if write_watch::ends_here(cx.pass) {
             // The mirror now rejects rows that violate the new definition. Replay the earlier backfill to fix those before it.
-            write_watch::catch_up(cx, false).await.map_err(Halt::Answer)?;
+            catch_up::catch_up(cx, false).await.map_err(Halt::Answer)?;
             preflight::late_checks(&cx.nodes, cx.pass).await.map_err(Halt::Answer)?;
         }
         let copied = Copier::open(&mut cx.nodes, cx.plan, self.statement, table).await?.copy_all(cx).await;

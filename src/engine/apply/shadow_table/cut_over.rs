@@ -12,7 +12,7 @@ use crate::engine::apply::safeguard::send_error::SendError;
 use crate::engine::apply::sender::toi::LastCheck;
 use crate::engine::apply::step::own_ddl;
 use crate::engine::apply::trigger_cache;
-use crate::engine::apply::watch::write_watch;
+use crate::engine::apply::watch::{catch_up, write_watch};
 use crate::engine::shadow_table::sequence::record::Handover;
 use crate::engine::shadow_table::sequence::{Halt, Site, session_setup_for};
 use crate::plan::{CopyStage, Inflow, ShadowTable};
@@ -26,7 +26,7 @@ impl ShadowTableDriver<'_> {
         }
         // An earlier attempt may be hours old, so triggers and children are read anew.
         self.undo_handover(cx).await?;
-        write_watch::check(cx).await.map_err(Halt::Answer)?;
+        catch_up::check(cx).await.map_err(Halt::Answer)?;
         let handover = cx.in_series(async |cx| self.get_ready(cx).await).await?;
         HANDOVER.save(cx, &handover).await?;
         let swapped = cx.in_series(async |cx| self.swap_in(cx, &handover).await).await;
@@ -68,8 +68,8 @@ impl ShadowTableDriver<'_> {
         }
         // An earlier backfill is replayed on what clients have written since, and once more while triggers reject writes.
         if write_watch::ends_here(cx.pass) {
-            write_watch::catch_up(cx, false).await.map_err(Halt::Answer)?;
-            write_watch::catch_up(cx, true).await.map_err(Halt::Answer)?;
+            catch_up::catch_up(cx, false).await.map_err(Halt::Answer)?;
+            catch_up::catch_up(cx, true).await.map_err(Halt::Answer)?;
         }
         self.sequence.prove_prepared(cx, handover).await?;
         let still_mirrored = StillMirrored::note(&mut cx.nodes, self.tables).await?;

@@ -54,7 +54,7 @@ pub(crate) async fn replace_unsafe(cx: &mut Context<'_>, is_resumed: bool) -> Re
     found.sort();
     let made_safe = |name: &str, body: &str| {
         let watch = name.rsplit_once('_').map_or(name, |(watch, _)| watch);
-        RecordTable { home: &home, watch }.with_current_handlers(&Mirror::with_current_handlers(name, body))
+        RecordTable { home: &home, watch }.made_safe(&Mirror::with_current_handlers(name, body))
     };
     for of_table in found.chunk_by(|one, next| one.0 == next.0) {
         let triggers = Vec::from_iter(of_table.iter().map(|(_, name, node)| (name.as_str(), *node)));

@@ -5,37 +5,31 @@ use std::collections::BTreeMap;
 use crate::cluster::ClusterError;
 use crate::ddl::model::{Column, Table, same_name};
 use crate::engine::apply::nodes::Nodes;
+use crate::engine::apply::replay::records::Records;
 use crate::engine::apply::step::value_proof::{PROVE_WITHIN, row_digest, row_text};
 use crate::engine::runtime::active_run::ActiveRun;
 use crate::engine::shadow_table::surroundings::definition;
-use crate::plan::{FencedSource, WRITTEN_KEYS_TABLE, Watch};
+use crate::plan::{FencedSource, Watch, WatchRecord};
 
-/// Follows a watch's name in the record of its source's rows.
-const START_RECORD_SUFFIX: &str = " start";
-/// The most rows of that record in one write set.
+/// The most digests of rows in one write set.
 const MAX_ROWS_PER_WRITE_SET: usize = 20_000;
 
 /// Digests of a row's key, and of its fenced columns.
 type Row = (u64, u32);
 
-/// Records the source's rows, once the fence is up on all nodes. A record that an earlier attempt has completed stays.
+/// Records the source's rows, once the fence is up on all nodes.
 pub(crate) async fn record(
     nodes: &mut Nodes,
     run: &ActiveRun<'_>,
     watch: &Watch,
     source: &FencedSource,
 ) -> Result<(), ClusterError> {
-    if read_recorded_rows(nodes, run, watch).await?.is_some() {
-        return Ok(());
-    }
-    let rows = read(nodes, watch, source).await?.rows;
-    let (records, name) = (written_keys_table(run), format!("'{}{START_RECORD_SUFFIX}'", watch.name));
+    let (rows, records) = (read(nodes, watch, source).await?.rows, Records::of(run, watch));
     let mut session = nodes.writer_session().await?;
-    session.query(&format!("DELETE FROM {records} WHERE watch = {name}")).await?;
     // An empty part ends the record.
     for part in rows.chunks(MAX_ROWS_PER_WRITE_SET).chain([&[][..]]) {
-        let bytes = hex::encode(Vec::from_iter(part.iter().flat_map(|(row, _)| encoded(*row))));
-        session.query(&format!("INSERT INTO {records} (watch, row_key) VALUES ({name}, x'{bytes}')")).await?;
+        let bytes = Vec::from_iter(part.iter().flat_map(|(row, _)| encoded(*row)));
+        records.store(&mut session, WatchRecord::Digests, &bytes).await?;
     }
     session.close().await;
     Ok(())
@@ -58,10 +52,6 @@ pub(crate) async fn count_writes_past_fence(
     Ok(read(nodes, watch, source).await?.differences(&then))
 }
 
-fn written_keys_table(run: &ActiveRun<'_>) -> String {
-    format!("{}.{WRITTEN_KEYS_TABLE}", run.writer.database())
-}
-
 fn encoded((key, value): Row) -> impl Iterator<Item = u8> {
     key.to_be_bytes().into_iter().chain(value.to_be_bytes())
 }
@@ -76,12 +66,7 @@ async fn read_recorded_rows(
     run: &ActiveRun<'_>,
     watch: &Watch,
 ) -> Result<Option<Vec<Row>>, ClusterError> {
-    let sql = format!(
-        "SET STATEMENT wsrep_sync_wait = 1 FOR SELECT row_key FROM {} WHERE watch = '{}{START_RECORD_SUFFIX}'",
-        written_keys_table(run),
-        watch.name
-    );
-    let parts: Vec<Vec<u8>> = nodes.writer_observer().await?.query(&sql).await?.column()?;
+    let parts = Records::of(run, watch).stored(nodes.writer_observer().await?, WatchRecord::Digests).await?;
     Ok(parts.iter().any(Vec::is_empty).then(|| parts.concat().chunks(12).filter_map(decoded).collect()))
 }
 
@@ -89,14 +74,19 @@ async fn read_recorded_rows(
 struct Source {
     /// Each with whether the fence would reject its INSERT.
     rows: Vec<(Row, bool)>,
-    /// The fence is on one column, and lets DELETEs and changes of the key pass. Or a cascade deletes rows.
+    /// The fence is on one column, and lets DELETEs pass.
     may_lose_rows: bool,
+    /// The fence is of format 8, and lets changes of the key pass too.
+    may_change_keys: bool,
 }
 
 async fn read(nodes: &mut Nodes, watch: &Watch, source: &FencedSource) -> Result<Source, ClusterError> {
     let table = definition(nodes.writer_observer().await?, &watch.table).await?;
     let is_fenced = |column: &&Column| source.column.as_ref().is_none_or(|name| same_name(name, &column.name));
-    let is_steady = |column: &&Column| !changes_by_itself(&table, column, source.column.is_some());
+    let is_steady = |column: &&Column| match source.is_total {
+        true => !column.is_virtual(),
+        false => !is_left_out_in_format_8(&table, column, source.column.is_some()),
+    };
     let columns = Vec::from_iter(table.columns.iter().filter(is_fenced).filter(is_steady));
     let key = match table.clustered_key() {
         Some(key) => key.parts.iter().filter_map(|part| table.column_by_id(part.column)).collect(),
@@ -115,13 +105,15 @@ async fn read(nodes: &mut Nodes, watch: &Watch, source: &FencedSource) -> Result
     let found = session.ask(&sql, PROVE_WITHIN).await?;
     session.close().await;
     let rows = found.iter().map(|row| Ok(((row.get(0)?, row.get(1)?), row.get(2)?)));
-    let may_lose_rows = source.column.is_some() || table.foreign_keys.iter().any(|key| key.cascades());
-    Ok(Source { rows: rows.collect::<Result<_, ClusterError>>()?, may_lose_rows })
+    let may_lose_rows =
+        source.column.is_some() || !source.is_total && table.foreign_keys.iter().any(|key| key.cascades());
+    let may_change_keys = may_lose_rows && !source.is_total;
+    Ok(Source { rows: rows.collect::<Result<_, ClusterError>>()?, may_lose_rows, may_change_keys })
 }
 
-/// Whether a column can change without a client's write: by a cascade, by its expression, or when the migration
-/// updates `other_columns` of its row.
-fn changes_by_itself(table: &Table, column: &Column, other_columns: bool) -> bool {
+/// Whether the digests of a run of format 8 lack a column, because it can change by a cascade, by its expression, or when the
+/// migration updates `other_columns` of its row.
+fn is_left_out_in_format_8(table: &Table, column: &Column, other_columns: bool) -> bool {
     let is_cascaded = table.foreign_keys.iter().any(|key| key.cascades() && key.columns.contains(&column.id));
     is_cascaded || column.generated.is_some() || column.on_update_now && other_columns
 }
@@ -146,7 +138,7 @@ impl Source {
         for value in new {
             match gone.get_mut(&value) {
                 // The row has only got another key.
-                Some(count @ 1..) if self.may_lose_rows => *count -= 1,
+                Some(count @ 1..) if self.may_change_keys => *count -= 1,
                 _ => changed += 1,
             }
         }
@@ -167,11 +159,12 @@ mod tests {
             // The value has become the default.
             (&[((1, 0), false), ((2, 20), true)], 1, 1),
             (&[((1, 10), true)], 0, 1),
-            (&[((1, 10), true), ((3, 20), true)], 0, 2),
+            (&[((1, 10), true), ((3, 20), true)], 1, 2),
             (&[((1, 10), true), ((2, 20), true), ((3, 0), false)], 0, 0),
             (&[((1, 10), true), ((2, 20), true), ((3, 20), true)], 1, 1),
         ] {
-            let differences = |may_lose_rows| Source { rows: now.to_vec(), may_lose_rows }.differences(&then);
+            let differences =
+                |may_lose_rows| Source { rows: now.to_vec(), may_lose_rows, may_change_keys: false }.differences(&then);
             assert_eq!((differences(true), differences(false)), (of_column, of_table), "{now:?}");
         }
     }

@@ -1,4 +1,7 @@
-//! Runs a plan's watches: their triggers, and the order of the replay and the checks before a source goes.
+//! Runs a plan's watches: their triggers and fences, and the replay and the check before a source goes.
 
-pub(crate) mod fenced_source;
+pub(crate) mod catch_up;
+mod fenced_source;
+pub(crate) mod signs;
+mod stops;
 pub(crate) mod write_watch;

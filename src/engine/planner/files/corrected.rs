@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::cluster::journal::{Journal, Ledgers};
-use crate::cluster::{ClusterError, Connector, quote_text};
+use crate::cluster::{ClusterError, Connector};
 use crate::config::Settings;
 use crate::engine::planner::cluster_state::unobservable_failure;
 use crate::engine::planner::{Once, Request};
@@ -15,7 +15,7 @@ use crate::plan::files::corrected::{Mismatch, rest_after_applied};
 use crate::plan::files::ledger::Record;
 use crate::plan::files::pending::{APPLIED_BEFORE, PARTLY_APPLIED};
 use crate::plan::files::planned::{FileState, PlannedFile};
-use crate::plan::{COPIED_MEANWHILE, WRITTEN_KEYS_TABLE};
+use crate::plan::{COPIED_MEANWHILE, WRITTEN_KEYS_TABLE, WatchRecord};
 use crate::run::RunKind;
 use crate::sql::Dialect;
 
@@ -80,9 +80,9 @@ async fn refuse_lost_writes(journal: &mut Journal, request: &Request, stopped: &
     });
     for watch in watches.filter(|_| !request.accepted.iter().any(|code| code == COPIED_MEANWHILE)) {
         let sql = format!(
-            "SELECT COUNT(*) FROM {}.{WRITTEN_KEYS_TABLE} WHERE watch = {}",
+            "SELECT COUNT(*) FROM {}.{WRITTEN_KEYS_TABLE} WHERE {}",
             journal.database(),
-            quote_text(&watch.name)
+            WatchRecord::condition(&WatchRecord::PENDING, &watch.name)
         );
         if let Some(rows @ 1..) = journal.count(&sql).await.map_err(unobservable_failure)? {
             return Err(Failure::refused(format!(

@@ -1,0 +1,178 @@
+//! Replays a backfill on a few rows in one transaction, and commits only if each of them may change.
+//!
+//! What the user's statement makes of a row is known only after it has run. So it runs on all rows of the batch, under their
+//! locks. If the [`verdict`](super::verdict) forbids one of the changes, the transaction is rolled back, and the other rows go again.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use super::Replayer;
+use super::cells::Values;
+use super::records::{Row, ids};
+use super::verdict::{Change, Conflict, Verdict, describe};
+use crate::cluster::ClusterError;
+use crate::engine::apply::backfill::ranges::{Key, keys};
+use crate::engine::apply::backfill::{Retries, commit, is_lock_conflict, is_too_large};
+use crate::engine::apply::context::Context;
+use crate::engine::apply::context::fence::Fence;
+use crate::plan::WatchRecord;
+use crate::sql::quote_name;
+
+enum Attempt {
+    Committed,
+    /// Not committed. Each row with all its records, its verdict, and its values in words.
+    Judged(Vec<(Row, Verdict, String)>),
+    /// Not committed. Only a smaller batch shows which row is in the way.
+    Unclear,
+}
+
+impl Replayer<'_> {
+    pub(super) async fn in_batches(&mut self, cx: &mut Context<'_>, rows: Vec<Row>) -> Result<(), ClusterError> {
+        let (mut rows, mut size, mut retries) = (VecDeque::from(rows), self.batch_size, Retries::default());
+        while !rows.is_empty() {
+            let mut batch = Vec::from_iter(rows.drain(..size.min(rows.len())));
+            let attempt = self.attempt(&cx.watcher.fence, &batch).await;
+            if !matches!(attempt, Ok(Attempt::Committed)) && self.open.session.is_usable() {
+                self.open.session.roll_back().await?;
+            }
+            match attempt {
+                Ok(Attempt::Committed) => {
+                    self.findings.replayed += batch.drain(..).count() as u64;
+                    (size, retries) = (self.batch_size.min(2 * size), Retries::default());
+                }
+                Ok(Attempt::Judged(judged)) => {
+                    batch = self.set_aside(batch, judged).await?;
+                    size = self.batch_size.min(2 * size);
+                }
+                Ok(Attempt::Unclear) => size = batch.len().div_ceil(2),
+                Err(error) if (is_lock_conflict(&error) || is_too_large(&error)) && retries.are_left() => {
+                    size = batch.len().div_ceil(2);
+                    retries.back_off().await;
+                }
+                Err(error) => return Err(error),
+            }
+            batch.into_iter().rev().for_each(|row| rows.push_front(row));
+            self.throttle.wait_for_nodes(cx).await;
+        }
+        Ok(())
+    }
+
+    /// Leaves the transaction open unless it has committed.
+    async fn attempt(&mut self, fence: &Fence, batch: &[Row]) -> Result<Attempt, ClusterError> {
+        let written = Vec::from_iter(batch.iter().map(|row| row.key.clone()));
+        self.open.session.query("START TRANSACTION").await?;
+        // The records go first, so that the rows of clients are locked only briefly.
+        self.delete_records(&ids(batch)).await?;
+        let is_null = self.replay.where_null.as_ref().map(|column| format!(" AND {} IS NULL", quote_name(column)));
+        let lock = format!("WHERE {}{} FOR UPDATE", self.source.one_of(None, &written), is_null.unwrap_or_default());
+        let there = keys(&mut self.open.session, self.source, &lock).await?;
+        if !self.replay.needs_check() {
+            self.run_backfill(&written, &there).await?;
+            return commit(fence, &mut self.open.session).await.map(|()| Attempt::Committed);
+        }
+        // A collation lets a key find a row that spells it in another way. Only a batch of one shows whose row that is.
+        let is_respelled = there.iter().any(|key| !written.contains(key));
+        if is_respelled && batch.len() > 1 {
+            return Ok(Attempt::Unclear);
+        }
+        let spelled = if is_respelled { &there } else { &written };
+        // No record of a locked row can be added any more, so these are all.
+        let others = self.records.of_rows(&mut self.open.session, spelled).await?;
+        let rows = Vec::from_iter(batch.iter().zip(spelled).map(|(row, key)| {
+            let more = others.iter().filter(|other| other.key == *key).flat_map(|other| &other.records);
+            Row { key: key.clone(), records: row.records.iter().chain(more).copied().collect() }
+        }));
+        if rows.iter().all(|row| self.judge.replays_unseen(row)) {
+            self.run_backfill(&written, &there).await?;
+        } else if let Some(objection) = self.run_and_judge(&rows, &written, &there).await? {
+            return Ok(objection);
+        }
+        self.delete_records(&ids(others.iter().filter(|other| there.contains(&other.key)))).await?;
+        commit(fence, &mut self.open.session).await.map(|()| Attempt::Committed)
+    }
+
+    /// Runs the backfill, and compares each row with what it was. `None` if all of that may be committed.
+    async fn run_and_judge(
+        &mut self,
+        rows: &[Row],
+        written: &[Key],
+        there: &[Key],
+    ) -> Result<Option<Attempt>, ClusterError> {
+        let stored = self.cells.read(&mut self.open.session, written).await?;
+        let computed = match self.run_backfill(written, there).await {
+            Ok(()) => Ok(self.cells.read(&mut self.open.session, written).await?),
+            Err(error) if error.code().is_none() || is_lock_conflict(&error) || is_too_large(&error) => {
+                return Err(error);
+            }
+            Err(_) if rows.len() > 1 => return Ok(Some(Attempt::Unclear)),
+            Err(error) => Err(error),
+        };
+        let (none, failure) = (Values::default(), computed.as_ref().err().and_then(ClusterError::server_message));
+        let judge = |row: &Row| {
+            let of_row = |all| BTreeMap::<Key, Values>::get(all, &row.key).unwrap_or(&none);
+            let (stored, computed) = (of_row(&stored), computed.as_ref().ok().map(of_row));
+            let verdict = self.judge.verdict(row, !there.contains(&row.key), Change::between(stored, computed));
+            let shown_key =
+                [Some(stored), computed].into_iter().flatten().map(|it| &it.shown_key).find(|it| !it.is_empty());
+            let key = shown_key.cloned().unwrap_or_else(|| row.key.join(", "));
+            (row.clone(), verdict, describe(&key, stored, computed.ok_or(failure.unwrap_or_default())))
+        };
+        let judged = Vec::from_iter(rows.iter().map(judge));
+        if judged.iter().all(|(_, verdict, _)| *verdict == Verdict::Replay) {
+            return computed.map(|_| None);
+        }
+        Ok(Some(Attempt::Judged(judged)))
+    }
+
+    /// Deals with the rows of a batch that are not to be replayed, and returns the others.
+    async fn set_aside(
+        &mut self,
+        batch: Vec<Row>,
+        judged: Vec<(Row, Verdict, String)>,
+    ) -> Result<Vec<Row>, ClusterError> {
+        let (mut again, mut settled, mut kept, mut doubted) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+        for (as_read, (row, verdict, shown)) in batch.into_iter().zip(judged) {
+            let has = |wanted| row.records.iter().any(|(_, kind)| *kind == wanted);
+            match verdict {
+                Verdict::Replay => again.push(as_read),
+                Verdict::Current => settled.extend(ids([&as_read])),
+                Verdict::Keep => {
+                    settled.extend(ids([&as_read]));
+                    kept.extend((!has(WatchRecord::Kept)).then_some(row.key));
+                }
+                Verdict::Ask | Verdict::Doubt => {
+                    let is_doubted = verdict == Verdict::Doubt;
+                    doubted.extend((is_doubted && !has(WatchRecord::Doubted)).then_some(row.key));
+                    self.findings.conflicts.push(Conflict { row: as_read, is_doubted, shown });
+                }
+            }
+        }
+        let session = &mut self.open.session;
+        self.records.add(session, WatchRecord::Doubted, &doubted).await?;
+        self.records.add(session, WatchRecord::Kept, &kept).await?;
+        if !settled.is_empty() {
+            // A row that is gone may have got another key just now, and its records must follow it first.
+            self.records.follow_key_changes(session).await?;
+        }
+        self.records.delete_with_retries(session, &settled).await?;
+        Ok(again)
+    }
+
+    async fn delete_records(&mut self, ids: &[u64]) -> Result<(), ClusterError> {
+        for sql in self.records.delete_sql(ids) {
+            self.open.session.query(&sql).await?;
+        }
+        Ok(())
+    }
+
+    /// Runs the backfill on the rows that are `there`, after deleting the copies of all that were `written`.
+    async fn run_backfill(&mut self, written: &[Key], there: &[Key]) -> Result<(), ClusterError> {
+        if let Some(copies) = &self.replay.copies {
+            let sql = format!("DELETE FROM {} WHERE {}", copies.table.quoted(), copies.one_of(None, written));
+            self.open.session.execute(&sql, None).await?;
+        }
+        for update in self.replay.updates.iter().filter(|_| !there.is_empty()) {
+            self.open.execute_narrowed(&update.sql, &update.parts.statement_on(&update.sql, there), false).await?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,135 @@
+//! Reads the values that a backfill decides in a row, so that they can be compared and shown.
+
+use std::collections::BTreeMap;
+
+use super::scratch_copy::decided_columns;
+use crate::cluster::{ClusterError, Session};
+use crate::ddl::model::{BaseType, Column, ColumnDefault, Table, same_name};
+use crate::dml::{Chunks, Verb, updated_columns};
+use crate::engine::apply::backfill::ranges::Key;
+use crate::engine::apply::step::value_proof::row_digest;
+use crate::plan::Replay;
+use crate::sql::{Dialect, quote_name};
+
+/// How many characters of a value a message shows.
+const SHOWN_LENGTH: usize = 40;
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Cell {
+    pub(super) digest: u64,
+    /// The column holds its initial value or a default, so overwriting it loses nothing.
+    pub(super) is_default: bool,
+    pub(super) shown: String,
+}
+
+/// What belongs to one key of the source: the new columns of its row, or the rows that are its copies.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Values {
+    pub(super) shown_key: String,
+    /// Sorted, so that copies can be compared one by one.
+    pub(super) rows: Vec<Vec<Cell>>,
+}
+
+pub(super) struct Cells<'a> {
+    replay: &'a Replay,
+    target: &'a Chunks,
+    key: Vec<Column>,
+    columns: Vec<Column>,
+}
+
+impl<'a> Cells<'a> {
+    /// `table` is the present definition of the `target`.
+    pub(super) fn of(table: &Table, replay: &'a Replay, target: &'a Chunks, dialect: Dialect) -> Self {
+        let assigned = replay.updates.iter().filter_map(|update| updated_columns(Verb::Update, &update.sql, dialect));
+        let is_key = |column: &Column| target.key.iter().any(|part| same_name(&part.name, &column.name));
+        let filled: Vec<String> = match (&replay.copies, replay.columns.as_slice()) {
+            (Some(_), _) => Vec::new(),
+            (None, []) => assigned.flatten().collect(),
+            (None, columns) => columns.iter().map(|column| column.name.clone()).collect(),
+        };
+        let is_filled = |column: &&Column| match replay.copies {
+            Some(_) => true,
+            None => !is_key(column) && filled.iter().any(|name| same_name(name, &column.name)),
+        };
+        let columns = decided_columns(table, replay, target, dialect).into_iter().filter(is_filled).cloned().collect();
+        let key = target.key.iter().filter_map(|part| table.column(&part.name)).cloned().collect();
+        Self { replay, target, key, columns }
+    }
+
+    pub(super) fn names(&self) -> Vec<&str> {
+        self.columns.iter().map(|column| column.name.as_str()).collect()
+    }
+
+    /// The server compares, in the column's type. Nothing in a copy counts as a default: its row is there or is not.
+    fn is_default_condition(&self, column: &Column) -> String {
+        if self.replay.copies.is_some() {
+            return "FALSE".to_owned();
+        }
+        let name = quote_name(&column.name);
+        let present = match column.default {
+            ColumnDefault::Null => Some("NULL".to_owned()),
+            ColumnDefault::Literal(_) | ColumnDefault::Expression { volatile: false, .. } => {
+                Some(format!("DEFAULT({name})"))
+            }
+            _ => None,
+        };
+        let planned = self.replay.columns.iter().filter(|it| same_name(&it.name, &column.name));
+        let values = planned.flat_map(|it| &it.defaults).chain(&present);
+        values.fold("FALSE".to_owned(), |any, value| format!("{any} OR {name} <=> {value}"))
+    }
+
+    /// The condition that somebody has stored a value in a new column. `None` if no initial value is known.
+    pub(super) fn has_value_condition(&self) -> Option<String> {
+        let is_known = |column: &&Column| {
+            self.replay.columns.iter().any(|it| same_name(&it.name, &column.name) && !it.defaults.is_empty())
+        };
+        let each = Vec::from_iter(
+            self.columns.iter().filter(is_known).map(|it| format!("({})", self.is_default_condition(it))),
+        );
+        (!each.is_empty()).then(|| format!("NOT ({})", each.join(" AND ")))
+    }
+
+    pub(super) async fn read(
+        &self,
+        session: &mut Session,
+        keys: &[Key],
+    ) -> Result<BTreeMap<Key, Values>, ClusterError> {
+        let Self { target, .. } = self;
+        let shown_key = self.key.iter().map(|column| format!(", {}", shown_sql(column)));
+        let cells = self.columns.iter().map(|column| {
+            let digest = row_digest([column].into_iter());
+            format!(", {digest}, {}, {}", self.is_default_condition(column), shown_sql(column))
+        });
+        let (literals, rest) = (target.key_literals_sql(), String::from_iter(shown_key.chain(cells)));
+        let sql = format!("SELECT {literals}{rest} FROM {} WHERE {}", target.table.quoted(), target.one_of(None, keys));
+        let (width, mut found) = (target.key.len(), BTreeMap::<Key, Values>::new());
+        for row in session.query(&sql).await?.iter() {
+            let values = found.entry((0..width).map(|at| row.get(at)).collect::<Result<_, _>>()?).or_default();
+            let named =
+                |(at, column): (usize, &Column)| Ok(format!("{} = {}", column.name, row.get::<String>(width + at)?));
+            values.shown_key =
+                self.key.iter().enumerate().map(named).collect::<Result<Vec<_>, ClusterError>>()?.join(", ");
+            let cell = |(at, column): (usize, &Column)| {
+                let at = width + self.key.len() + 3 * at;
+                let shown = format!("{} = {}", column.name, row.get::<String>(at + 2)?);
+                Ok(Cell { digest: row.get(at)?, is_default: row.get(at + 1)?, shown })
+            };
+            values.rows.push(self.columns.iter().enumerate().map(cell).collect::<Result<_, ClusterError>>()?);
+            values.rows.sort();
+        }
+        Ok(found)
+    }
+}
+
+/// The beginning of a column's value, as text that is never NULL.
+fn shown_sql(column: &Column) -> String {
+    let (name, base) = (quote_name(&column.name), &column.data_type.base);
+    let is_bytes = !base.has_charset() && (base.is_sized_string() || base.is_blob() || base.is_geometry());
+    let text = match base {
+        _ if is_bytes => format!("CONCAT('0x', HEX(LEFT(CAST({name} AS BINARY), {})))", SHOWN_LENGTH / 2),
+        BaseType::Bit => format!("CAST({name} + 0 AS CHAR)"),
+        _ if base.is_numeric() => format!("CAST({name} AS CHAR)"),
+        _ => format!("QUOTE(LEFT(CAST({name} AS CHAR CHARACTER SET utf8mb4), {SHOWN_LENGTH}))"),
+    };
+    format!("IFNULL({text}, 'NULL')")
+}

@@ -1,0 +1,243 @@
+//! The one place that decides whether a replay may change a row.
+//!
+//! | who has written the row | the replay only fills defaults | it would overwrite a value, or fails |
+//! |---|---|---|
+//! | a client, but not its new columns | replay | replay |
+//! | a client has stored a value in its new columns | replay | the user's answer, also one given in advance |
+//! | no record says so, and writes have passed the triggers | replay | the user's answer to this stop |
+//! | no record says so, and no client can have | the user's answer to this stop | the user's answer to this stop |
+
+use super::cells::Values;
+use super::records::Row;
+use super::scratch_copy::named_columns;
+use crate::ddl::ast::ReferentialAction::{Cascade, SetDefault, SetNull};
+use crate::ddl::model::{Column, ForeignKey, Table, same_name};
+use crate::dml::{Verb, updated_columns};
+use crate::plan::{KEEP_CLIENT_VALUES, Plan, RECOMPUTE_VALUES, Replay, WatchRecord};
+use crate::report::one_line;
+
+/// What a replay does to a row.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Change {
+    Nothing,
+    /// It fills columns that hold a default, or makes the copies of a row that has none.
+    Fills,
+    Overwrites,
+    Fails,
+}
+
+impl Change {
+    /// `computed` is `None` if the backfill fails on the row.
+    pub(super) fn between(stored: &Values, computed: Option<&Values>) -> Self {
+        let Some(computed) = computed else { return Self::Fails };
+        let cells = || stored.rows.iter().flatten().zip(computed.rows.iter().flatten());
+        let mut changed = cells().filter(|(stored, computed)| stored.digest != computed.digest).peekable();
+        match stored.rows.len() {
+            count if count == computed.rows.len() && changed.peek().is_none() => Self::Nothing,
+            count if count == computed.rows.len() && changed.all(|(stored, _)| stored.is_default) => Self::Fills,
+            0 => Self::Fills,
+            _ => Self::Overwrites,
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Verdict {
+    Replay,
+    /// The row holds what the backfill computes.
+    Current,
+    /// The row keeps what it holds, as the user has chosen.
+    Keep,
+    /// A client's value differs, and the user must choose.
+    Ask,
+    /// The row differs for no known reason, and the user must choose.
+    Doubt,
+}
+
+/// Who has written a row, as far as the records and the table's foreign keys tell.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Writer {
+    ClientOfSource,
+    ClientOfNewColumns,
+    /// An earlier stop has shown the row to the user.
+    Doubted,
+    Unknown,
+}
+
+/// A row that differs from what the backfill computes, and that the run may not change by itself.
+#[derive(Debug)]
+pub(crate) struct Conflict {
+    pub(super) row: Row,
+    /// No record shows that a client has stored the value.
+    pub(crate) is_doubted: bool,
+    /// The key and both values, in one line.
+    pub(crate) shown: String,
+}
+
+/// One line on a row: its key, what it holds, and what the backfill computes or why that fails.
+pub(super) fn describe(key: &str, stored: &Values, computed: Result<&Values, &str>) -> String {
+    let shown = |values: &Values| {
+        let rows = values.rows.iter().map(|row| Vec::from_iter(row.iter().map(|cell| cell.shown.as_str())).join(", "));
+        if values.rows.is_empty() { "no row".to_owned() } else { Vec::from_iter(rows.take(3)).join(" and ") }
+    };
+    let computed = computed.map_or_else(|error| format!("fails: {error}"), |it| format!("computes {}", shown(it)));
+    one_line(&format!("{key}: stored is {}; the backfill {computed}", shown(stored))).into_owned()
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Judge {
+    /// The answer that the plan or this `resume` has for a client's value.
+    answer: Option<Verdict>,
+    /// The answer of this `resume`. Only that can have been given after a look at the doubted rows.
+    answer_to_stop: Option<Verdict>,
+    /// Foreign keys fire no trigger. One changes what the backfill reads, deletes rows of its source, or changes its new columns.
+    cascades_into_source: bool,
+    cascades_into_rows: bool,
+    cascades_into_new_columns: bool,
+    /// A plan up to format 8 may replay a backfill that gives other values the second time. That release then recorded the rows
+    /// as if clients had written them.
+    distrusts_records: bool,
+    /// Writes have passed the triggers, and no longer do.
+    pub(super) is_bypassed: bool,
+}
+
+impl Judge {
+    /// `filled` are the names of the columns that the backfill decides, and `answers` the codes that `resume` has accepted.
+    pub(super) fn new(source: &Table, replay: &Replay, filled: &[&str], plan: &Plan, answers: &[String]) -> Self {
+        let named = replay.updates.first().map(|first| named_columns(source, replay, &first.parts, plan.dialect()));
+        let is_filled =
+            |column: &&Column| replay.copies.is_none() && filled.iter().any(|it| same_name(it, &column.name));
+        let (filled, read): (Vec<&Column>, Vec<&Column>) = named.into_iter().flatten().partition(is_filled);
+        let changes_values = |key: &&ForeignKey| {
+            matches!(key.on_update, Cascade | SetNull | SetDefault) || matches!(key.on_delete, SetNull | SetDefault)
+        };
+        let cascades_into = |columns: &[&Column]| {
+            source
+                .foreign_keys
+                .iter()
+                .filter(changes_values)
+                .any(|key| columns.iter().any(|it| key.columns.contains(&it.id)))
+        };
+        let is_restamped = |column: &&Column| {
+            let assigned = |sql| updated_columns(Verb::Update, sql, plan.dialect()).unwrap_or_default();
+            column.on_update_now
+                && replay.updates.iter().any(|it| !assigned(&it.sql).contains(&column.name.to_lowercase()))
+        };
+        let is_of_format_8 = replay.columns.is_empty() && replay.copies.is_none() && replay.needs_check();
+        Self {
+            answer: answer_in(answers).or_else(|| answer_in(&plan.accepted)),
+            answer_to_stop: answer_in(answers),
+            cascades_into_source: cascades_into(&read),
+            cascades_into_rows: source.foreign_keys.iter().any(ForeignKey::cascades),
+            cascades_into_new_columns: cascades_into(&filled),
+            distrusts_records: is_of_format_8 && read.iter().any(is_restamped),
+            is_bypassed: false,
+        }
+    }
+
+    /// `is_gone`: the source has no such row.
+    fn writer(&self, row: &Row, is_gone: bool) -> Writer {
+        let has = |wanted: WatchRecord| row.records.iter().any(|(_, kind)| *kind == wanted);
+        if has(WatchRecord::Doubted) {
+            Writer::Doubted
+        } else if has(WatchRecord::ClientValue) || has(WatchRecord::Kept) {
+            Writer::ClientOfNewColumns
+        } else if self.distrusts_records {
+            Writer::Unknown
+        } else if has(WatchRecord::Written) {
+            Writer::ClientOfSource
+        } else if self.cascades_into_new_columns {
+            Writer::ClientOfNewColumns
+        } else if !self.is_bypassed && if is_gone { self.cascades_into_rows } else { self.cascades_into_source } {
+            Writer::ClientOfSource
+        } else {
+            Writer::Unknown
+        }
+    }
+
+    /// Whether a row is replayed whatever it holds, so that its values need not be read.
+    pub(super) fn replays_unseen(&self, row: &Row) -> bool {
+        !row.records.is_empty() && self.writer(row, false) == Writer::ClientOfSource
+    }
+
+    pub(super) fn verdict(&self, row: &Row, is_gone: bool, change: Change) -> Verdict {
+        match (self.writer(row, is_gone), change) {
+            _ if self.replays_unseen(row) => Verdict::Replay,
+            (_, Change::Nothing) => Verdict::Current,
+            (Writer::ClientOfSource, _) | (Writer::ClientOfNewColumns, Change::Fills) => Verdict::Replay,
+            (Writer::ClientOfNewColumns, _) => self.answer.unwrap_or(Verdict::Ask),
+            (Writer::Unknown, Change::Fills) if self.is_bypassed => Verdict::Replay,
+            (Writer::Unknown, _) => Verdict::Doubt,
+            (Writer::Doubted, _) => self.answer_to_stop.unwrap_or(Verdict::Doubt),
+        }
+    }
+}
+
+/// Both codes together answer nothing.
+fn answer_in(accepted: &[String]) -> Option<Verdict> {
+    match [KEEP_CLIENT_VALUES, RECOMPUTE_VALUES].map(|code| accepted.iter().any(|it| it == code)) {
+        [true, false] => Some(Verdict::Keep),
+        [false, true] => Some(Verdict::Replay),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::cells::Cell;
+    use super::*;
+
+    /// Each row is a list of digests, of which 0 is the default.
+    fn values(rows: &[&[u64]]) -> Values {
+        let cell = |digest: &u64| Cell { digest: *digest, is_default: *digest == 0, shown: digest.to_string() };
+        Values { shown_key: String::new(), rows: rows.iter().map(|row| row.iter().map(cell).collect()).collect() }
+    }
+
+    fn row(kinds: &[WatchRecord]) -> Row {
+        Row { key: Vec::new(), records: kinds.iter().map(|kind| (1, *kind)).collect() }
+    }
+
+    #[test]
+    fn a_replay_only_fills_if_each_value_that_it_changes_is_a_default() {
+        let change = |stored, computed| Change::between(&values(stored), Some(&values(computed)));
+        assert_eq!(change(&[&[1, 2]], &[&[1, 2]]), Change::Nothing);
+        assert_eq!(change(&[&[1, 0]], &[&[1, 2]]), Change::Fills);
+        assert_eq!(change(&[&[3, 0]], &[&[1, 2]]), Change::Overwrites);
+        assert_eq!(change(&[], &[]), Change::Nothing);
+        assert_eq!(change(&[], &[&[1]]), Change::Fills);
+        assert_eq!(change(&[&[1]], &[]), Change::Overwrites);
+        assert_eq!(change(&[&[1], &[1]], &[&[1]]), Change::Overwrites);
+    }
+
+    #[test]
+    fn a_clients_value_is_overwritten_only_on_the_users_word() {
+        let written = row(&[WatchRecord::Written, WatchRecord::ClientValue]);
+        assert_eq!(Judge::default().verdict(&written, false, Change::Overwrites), Verdict::Ask);
+        assert_eq!(Judge::default().verdict(&written, false, Change::Fills), Verdict::Replay);
+        let keeps = Judge { answer: Some(Verdict::Keep), ..Judge::default() };
+        assert_eq!(keeps.verdict(&written, false, Change::Overwrites), Verdict::Keep);
+        assert_eq!(keeps.verdict(&row(&[WatchRecord::Written]), false, Change::Overwrites), Verdict::Replay);
+    }
+
+    #[test]
+    fn an_answer_in_advance_does_not_cover_a_row_that_no_client_can_have_written() {
+        let judge = Judge { answer: Some(Verdict::Replay), ..Judge::default() };
+        for change in [Change::Fills, Change::Overwrites, Change::Fails] {
+            assert_eq!(judge.verdict(&row(&[]), false, change), Verdict::Doubt);
+            assert_eq!(judge.verdict(&row(&[WatchRecord::Doubted]), false, change), Verdict::Doubt);
+        }
+        let resumed = Judge { answer_to_stop: Some(Verdict::Replay), ..judge };
+        assert_eq!(resumed.verdict(&row(&[WatchRecord::Doubted]), false, Change::Overwrites), Verdict::Replay);
+        assert_eq!(resumed.verdict(&row(&[]), false, Change::Overwrites), Verdict::Doubt);
+    }
+
+    #[test]
+    fn a_write_past_the_triggers_may_have_been_to_the_new_columns_and_a_cascade_cannot() {
+        let bypassed = Judge { is_bypassed: true, cascades_into_source: true, ..Judge::default() };
+        assert_eq!(bypassed.verdict(&row(&[]), false, Change::Fills), Verdict::Replay);
+        assert_eq!(bypassed.verdict(&row(&[]), false, Change::Overwrites), Verdict::Doubt);
+        let cascaded = Judge { is_bypassed: false, ..bypassed };
+        assert_eq!(cascaded.verdict(&row(&[]), false, Change::Overwrites), Verdict::Replay);
+        assert_eq!(cascaded.verdict(&row(&[]), true, Change::Overwrites), Verdict::Doubt);
+    }
+}

@@ -1,0 +1,170 @@
+//! What happens before the statement at which a watch ends: the replay, the check, and a last replay behind a fence.
+
+use super::signs::{self, Bypass};
+use super::write_watch::{self, watches_ending_here};
+use super::{fenced_source, stops};
+use crate::cluster::ClusterError;
+use crate::engine::apply::context::{Context, answer_for_error};
+use crate::engine::apply::replay::records::Records;
+use crate::engine::apply::replay::{Findings, Replayer};
+use crate::plan::{COPIED_MEANWHILE, Replay, SourceCheck, WRITTEN_KEYS_TABLE, Watch, WatchRecord};
+use crate::run::Answer;
+
+/// Replays backfills on the rows that clients have written since. With `last`, fences writes first.
+pub(crate) async fn catch_up(cx: &mut Context<'_>, last: bool) -> Result<(), Answer> {
+    if let Some(again) =
+        cx.pass.statements().into_iter().flat_map(|statement| &statement.sweeps).next().filter(|_| !last)
+    {
+        cx.hint(format!(
+            "An earlier version planned to run statement {} once more on the whole table. That can damage rows, and is left out.",
+            again.statement
+        ));
+    }
+    let (watches, checked) = (watches_ending_here(cx.pass), cx.watcher.checked.len());
+    // A copy takes long, so its driver asks for the check when the swap is near.
+    if !write_watch::ends_in_swap(cx.pass) {
+        check(cx).await?;
+    }
+    if last {
+        if cx.watcher.checked.len() > checked {
+            // What clients have written during the check should not prolong the fence.
+            deal_with_records(cx, &watches).await?;
+        }
+        fence_and_drain_writes(cx, &watches).await.map_err(answer_for_error)?;
+    }
+    deal_with_records(cx, &watches).await
+}
+
+/// Before a row change goes on that an earlier process has begun. Its own writes would fail a check, which it has passed before
+/// its first row. What clients have written since is in the records of the fences.
+pub(crate) async fn before_rest_of_rows(cx: &mut Context<'_>) -> Result<(), Answer> {
+    for watch in watches_ending_here(cx.pass) {
+        refuse_recorded_writes(cx, watch).await?;
+    }
+    Ok(())
+}
+
+/// Makes sure, without relying on the triggers, that the watches which end here have missed no write.
+pub(crate) async fn check(cx: &mut Context<'_>) -> Result<(), Answer> {
+    for watch in watches_ending_here(cx.pass) {
+        let Some(check) = watch.source_check(cx.plan.dialect()) else { continue };
+        if !cx.watcher.checked.contains(&watch.name) {
+            Box::pin(check_watch(cx, watch, check)).await?;
+            cx.watcher.checked.insert(watch.name.clone());
+        }
+    }
+    Ok(())
+}
+
+async fn check_watch(cx: &mut Context<'_>, watch: &Watch, check: SourceCheck<'_>) -> Result<(), Answer> {
+    let bypass = signs::bypass(cx, watch).await.map_err(answer_for_error)?;
+    if bypass.is_some() {
+        // The check shows what the gap has cost, but only a trigger protects from there on.
+        write_watch::restore_triggers(cx, watch).await.map_err(answer_for_error)?;
+    }
+    deal_with_records(cx, &[watch]).await?;
+    match (check, bypass) {
+        (SourceCheck::Recompute(replay), bypass) => recompute(cx, watch, replay, bypass).await,
+        _ if accepts_loss(cx) => Ok(()),
+        (SourceCheck::Compare(source), _) => {
+            match fenced_source::count_writes_past_fence(&mut cx.nodes, &cx.run, watch, source).await {
+                Ok(0) => Ok(()),
+                Ok(rows) => Err(stops::written_past_fence(watch, rows)),
+                Err(error) => Err(answer_for_error(error)),
+            }
+        }
+        (SourceCheck::Signs, Some(bypass)) => Err(stops::triggers_bypassed(watch, &bypass.how)),
+        (SourceCheck::Signs, None) => Ok(()),
+    }
+}
+
+async fn recompute(cx: &mut Context<'_>, watch: &Watch, replay: &Replay, bypass: Option<Bypass>) -> Result<(), Answer> {
+    let mut replayer = Replayer::open(cx, watch, replay).await.map_err(answer_for_error)?;
+    // While rows still come past the triggers, a repair would not last.
+    let checked = replayer.check_all_rows(cx, bypass.as_ref().is_some_and(|it| !it.goes_on)).await;
+    let findings = replayer.close().await;
+    checked.map_err(|error| stops::replay_failed(watch, error))?;
+    if findings.conflicts.iter().any(|conflict| conflict.is_doubted) {
+        // A trigger that is there may still have failed.
+        write_watch::restore_triggers(cx, watch).await.map_err(answer_for_error)?;
+    }
+    conclude(cx, watch, findings).await
+}
+
+/// Only a `resume` can accept the loss of writes that a stop has reported. The same code in a plan is about its refusals.
+fn accepts_loss(cx: &Context<'_>) -> bool {
+    cx.watcher.answers.iter().any(|code| code == COPIED_MEANWHILE)
+}
+
+async fn deal_with_records(cx: &mut Context<'_>, watches: &[&Watch]) -> Result<(), Answer> {
+    for watch in watches {
+        match &watch.replay {
+            Some(replay) => Box::pin(replay_recorded_writes(cx, watch, replay)).await?,
+            None => refuse_recorded_writes(cx, watch).await?,
+        }
+    }
+    Ok(())
+}
+
+/// How many of a watch's records are pending, and the highest id among them.
+async fn pending(cx: &mut Context<'_>, watch: &Watch) -> Result<(u64, u64), Answer> {
+    let observer = cx.nodes.writer_observer().await.map_err(answer_for_error)?;
+    Records::of(&cx.run, watch).pending(observer).await.map_err(answer_for_error)
+}
+
+async fn replay_recorded_writes(cx: &mut Context<'_>, watch: &Watch, replay: &Replay) -> Result<(), Answer> {
+    let (1.., last) = pending(cx, watch).await? else { return Ok(()) };
+    let mut replayer = Replayer::open(cx, watch, replay).await.map_err(answer_for_error)?;
+    let replayed = replayer.replay_recorded(cx, last).await;
+    let findings = replayer.close().await;
+    replayed.map_err(|error| stops::replay_failed(watch, error))?;
+    conclude(cx, watch, findings).await
+}
+
+async fn conclude(
+    cx: &mut Context<'_>,
+    watch: &Watch,
+    Findings { replayed, conflicts }: Findings,
+) -> Result<(), Answer> {
+    if replayed > 0 {
+        cx.hint(format!(
+            "Clients have written {replayed} row(s) since statement {}. It was replayed on them.",
+            watch.from
+        ));
+    }
+    if conflicts.is_empty() {
+        return Ok(());
+    }
+    let bypass = signs::bypass(cx, watch).await.map_err(answer_for_error)?;
+    Err(stops::rows_differ(watch, &conflicts, bypass.as_ref().map(|it| it.how.as_str())))
+}
+
+/// Behind a fence, a record is of a write that came while the run was stopped.
+async fn refuse_recorded_writes(cx: &mut Context<'_>, watch: &Watch) -> Result<(), Answer> {
+    let (writes @ 1.., _) = pending(cx, watch).await? else { return Ok(()) };
+    if !accepts_loss(cx) {
+        return Err(stops::written_while_stopped(watch, writes));
+    }
+    cx.hint(format!("The run goes on without {writes} write(s) to {}, as accepted.", watch.table));
+    write_watch::clear_records(cx, watch, &WatchRecord::PENDING).await.map_err(answer_for_error)
+}
+
+/// Raises the fences, and waits for the writes that have passed them to commit.
+async fn fence_and_drain_writes(cx: &mut Context<'_>, watches: &[&Watch]) -> Result<(), ClusterError> {
+    write_watch::raise(cx, watches.iter().copied()).await?;
+    const NEXT_ID: &str =
+        "SELECT auto_increment FROM information_schema.tables WHERE table_schema = ? AND table_name = ?";
+    let (home, records) =
+        (cx.nodes.speller.home().to_owned(), format!("{}.{WRITTEN_KEYS_TABLE}", cx.run.writer.database()));
+    for node in 0..cx.nodes.len() {
+        let observer = cx.nodes.observer(node).await?;
+        // Writes that no fence rejects go on adding records, so the wait needs an end.
+        let next: u64 = observer.query_with(NEXT_ID, (&home, WRITTEN_KEYS_TABLE)).await?.scalar()?.unwrap_or(u64::MAX);
+        observer
+            .query(&format!(
+                "SELECT COUNT(*) FROM {records} FORCE INDEX (PRIMARY) WHERE id <= {next} LOCK IN SHARE MODE"
+            ))
+            .await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,83 @@
+//! What a run says when it stops before a statement that could lose the writes of clients, and the ways on that it offers.
+
+use crate::cluster::ClusterError;
+use crate::engine::apply::context::{answer_for_error, failed, failed_by};
+use crate::engine::apply::replay::Conflict;
+use crate::plan::{COPIED_MEANWHILE, KEEP_CLIENT_VALUES, RECOMPUTE_VALUES, Watch};
+use crate::run::{Answer, Fault, FaultKind, WayOn};
+
+/// How many rows a message lists.
+const SHOWN_ROWS: usize = 10;
+
+fn stop(way_on: WayOn, fault: Fault) -> Answer {
+    Answer::Failed(Fault { kind: FaultKind::Refused, way_on, ..fault })
+}
+
+/// Rows differ from what the backfill computes. `bypass` says how writes can have passed the triggers.
+pub(super) fn rows_differ(watch: &Watch, conflicts: &[Conflict], bypass: Option<&str>) -> Answer {
+    let (Watch { table, from, .. }, rows) = (watch, conflicts.len());
+    let doubted = conflicts.iter().filter(|conflict| conflict.is_doubted).count();
+    let those = if doubted < rows { format!("{doubted} of them") } else { "them".to_owned() };
+    let why = match bypass {
+        _ if doubted == 0 => "Clients have written the new columns of these rows themselves.".to_owned(),
+        Some(how) => format!(
+            "Writes to {those} went past the run's triggers, because {how}. So it is unknown which value is newer."
+        ),
+        None => format!(
+            "The run's triggers have recorded no write to {those}, and there is no sign that one has passed the triggers. So the \
+             check itself is in doubt: the statement may give other values when it runs a second time."
+        ),
+    };
+    let mut listed = Vec::from_iter(conflicts.iter().take(SHOWN_ROWS).map(|conflict| conflict.shown.clone()));
+    listed.extend((rows > SHOWN_ROWS).then(|| format!("and {} more", rows - SHOWN_ROWS)));
+    let text = format!(
+        "{rows} row(s) of {table} do not hold what the backfill of statement {from} computes from them. {why} The source is \
+         untouched, and none of these rows was overwritten.\n    {}\n  \
+         To keep the stored values, and lose what the source says:\n    schema resume --accept {KEEP_CLIENT_VALUES}\n  \
+         To overwrite them with the computed values:\n    schema resume --accept {RECOMPUTE_VALUES}\n  \
+         You can also correct the rows and run `schema resume`, or end the run with `schema abort`.",
+        listed.join("\n    ")
+    );
+    stop(WayOn::Choose, failed(text))
+}
+
+/// Writes have happened that no replay can make up for. `what` is a sentence on them.
+fn writes_missed(what: &str) -> Answer {
+    let text = format!(
+        "{what} The run has destroyed nothing since. End it with `schema abort`, bring those writes over, and apply the rest. If you \
+         have brought them over already, or can do without them: `schema resume --accept {COPIED_MEANWHILE}`."
+    );
+    stop(WayOn::Abort, failed(text))
+}
+
+pub(super) fn written_while_stopped(Watch { table, from, .. }: &Watch, writes: u64) -> Answer {
+    writes_missed(&format!(
+        "Clients have written {writes} row(s) of {table} while the run stood still. From statement {from} on its fence would have \
+         rejected these writes, because the migration can lose them, and it cannot be replayed on single rows."
+    ))
+}
+
+pub(super) fn written_past_fence(Watch { table, from, .. }: &Watch, rows: u64) -> Answer {
+    writes_missed(&format!(
+        "{rows} row(s) of {table} were written past the run's triggers, for example by a foreign key's cascade. So the backfill of \
+         statement {from} is out of date there."
+    ))
+}
+
+pub(super) fn triggers_bypassed(Watch { table, from, .. }: &Watch, how: &str) -> Answer {
+    writes_missed(&format!(
+        "Writes to {table} may have gone past the run's triggers, because {how}. The backfill of statement {from} cannot be computed \
+         again, so nothing shows whether it is out of date."
+    ))
+}
+
+pub(super) fn replay_failed(watch: &Watch, error: ClusterError) -> Answer {
+    if error.code().is_none() {
+        return answer_for_error(error);
+    }
+    let text = format!(
+        "Statement {} failed on a row that a client has written since: {error} Correct the row, then run `schema resume`.",
+        watch.from
+    );
+    stop(WayOn::Resume, failed_by(&error, text))
+}

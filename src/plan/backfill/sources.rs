@@ -1,0 +1,151 @@
+//! The watches that keep the source of a backfill, from the row change that reads it to the statement that removes it.
+
+use super::history::RowHistory;
+use super::removals::Removed;
+use super::safe_pairs::is_safe;
+use crate::ddl::model::Column;
+use crate::dml::Verb;
+use crate::plan::FencedSource;
+use crate::plan::facts::TableName;
+use crate::plan::watch::new_column::non_default_condition;
+use crate::plan::watch::replay::{RowChange, changed_condition};
+use crate::plan::watch::wanted::{Purpose, Remover, Replayed, WantedWatch, Writes};
+use crate::usage::Use;
+
+impl RowHistory {
+    /// The watches for what statement `index` removes, from the first row change that has read it. `later` is that statement,
+    /// if it is a row change itself.
+    pub(super) fn watches_before_removal(
+        &self,
+        index: usize,
+        removed: &[Removed],
+        later: Option<&RowChange>,
+    ) -> Vec<WantedWatch> {
+        let mut watches: Vec<WantedWatch> = Vec::new();
+        for (now, earlier) in removed.iter().flat_map(|now| self.changes.iter().map(move |earlier| (now, earlier))) {
+            let gone = self.renames.as_named_at(earlier.statement, now);
+            let Some(how) = earlier.footprint.reads(&gone.table, gone.column_name()) else { continue };
+            if !self.may_clients_write(&gone.table, gone.column_name()) || is_safe(earlier, &gone, later) {
+                continue;
+            }
+            let (table, key) = (self.as_written(&gone.table), self.held_key(&gone.table, earlier));
+            let (what, fenced) = match &gone.column {
+                Some(column) => {
+                    let update = Some(changed_condition([&column.name].into_iter().chain(&key)));
+                    let insert = Some(non_default_condition(column));
+                    (format!("`{}` of {table}", column.name), Writes { insert, update, delete: None })
+                }
+                None => (table.to_string(), Writes::all()),
+            };
+            // `since` is the first statement of a watch on the source itself.
+            let purpose = |since, in_use| Purpose::Source {
+                what: what.clone(),
+                for_good: gone.for_good,
+                in_use,
+                by: later.map_or(Remover::SchemaChange, |_| Remover::RowChange),
+                comparable: match since {
+                    Some(from) => self.comparable(from, &gone, &key, &fenced),
+                    None => Err("it reads another table"),
+                },
+            };
+            let mut from = earlier.statement;
+            let unmerged = if let Some((until, Some(catch_up))) = &earlier.ended
+                && self.may_clients_write(&catch_up.table, None)
+                // Where a whole table moves, the rows that a cascade deletes would come back: it fires no trigger.
+                && (gone.column.is_some() || catch_up.replay.copies.is_none())
+            {
+                let is_own = catch_up.table == gone.table;
+                from = if is_own { *until } else { from };
+                // An UPDATE that would need a replay must not pass during the last one.
+                let update = catch_up.writes.update.clone();
+                Some(WantedWatch {
+                    table: self.as_written(&catch_up.table),
+                    from: catch_up.from,
+                    until: *until,
+                    purpose: purpose(is_own.then_some(catch_up.from), gone.is_replaced),
+                    fenced: match (is_own, &gone.column) {
+                        (true, None) => Writes::all(),
+                        (true, Some(_)) => Writes { update, ..fenced.clone() },
+                        (false, _) => Writes { update, ..Writes::default() },
+                    },
+                    replay: Some(Replayed {
+                        replay: catch_up.replay.clone(),
+                        watched: catch_up.writes.clone(),
+                        client_values: catch_up.client_values.clone(),
+                    }),
+                })
+            } else {
+                self.watch_for_walked_key(earlier, &gone, &key)
+            };
+            watches.extend(unmerged.filter(|watch| !watches.contains(watch)));
+            // `SELECT *` before the drop of one column is mostly a backup, and says nothing about who uses that column.
+            let in_use = gone.is_replaced || earlier.verb.is_none() || earlier.copies_rows && how != Use::All;
+            if from < index {
+                let purpose = purpose(Some(from), in_use);
+                WantedWatch { table, from, until: index, purpose, fenced, replay: None }.merge_into(&mut watches);
+            }
+        }
+        watches
+    }
+
+    /// The key columns that a fence on a source in `table` holds. A row that got another key could pass the chunks of `reader`.
+    fn held_key(&self, table: &TableName, reader: &RowChange) -> Vec<String> {
+        let written = self.as_written(table);
+        let mut key = Vec::new();
+        if let Some(known) = self.today.table(Some(&written.database), &written.table).table() {
+            let parts = known.clustered_key().into_iter().flat_map(|key| &key.parts);
+            key.extend(parts.filter_map(|part| Some(known.column_by_id(part.column)?.name.to_lowercase())));
+        }
+        key.extend(reader.walked.iter().filter(|(walked, _)| walked == table).flat_map(|(_, key)| key.clone()));
+        key.sort();
+        key.dedup();
+        key.retain(|column| !self.gone_columns.contains(&(table.clone(), column.clone())));
+        key
+    }
+
+    /// Holds the key that the chunks of `reader` follow, where the fence on the source does not: it is on another table, or
+    /// outlasts a column of that key.
+    fn watch_for_walked_key(&self, reader: &RowChange, source: &Removed, held: &[String]) -> Option<WantedWatch> {
+        let (table, key) = reader.walked.as_ref()?;
+        let is_held = *table == source.table && (source.column.is_none() || key.iter().all(|it| held.contains(it)));
+        (!is_held && source.for_good && self.may_clients_write(table, None)).then(|| WantedWatch {
+            table: self.as_written(table),
+            from: reader.statement,
+            until: reader.statement,
+            purpose: Purpose::Key { loses_source: true },
+            fenced: Writes { update: Some(changed_condition(key)), ..Writes::default() },
+            replay: None,
+        })
+    }
+
+    /// How a source that is fenced from statement `from` on can be compared with what it was then.
+    fn comparable(
+        &self,
+        from: usize,
+        source: &Removed,
+        key: &[String],
+        fenced: &Writes,
+    ) -> Result<FencedSource, &'static str> {
+        let name = source.column_name().map(str::to_lowercase);
+        let is_compared = |column: &String| name.as_ref().is_none_or(|name| name == column || key.contains(column));
+        let leaves_it = |change: &RowChange| {
+            let is_reached = change.footprint.side_effects.iter().any(|(table, _)| *table == source.table);
+            let is_implied = change.implied.iter().any(|(table, column)| *table == source.table && is_compared(column));
+            let sets_others = !change.sets.is_empty() && !change.sets.iter().any(is_compared);
+            let spares_column = change.verb == Some(Verb::Delete) || change.verb == Some(Verb::Update) && sets_others;
+            let is_written = change.footprint.written_tables().contains(&source.table);
+            change.footprint.opaque.is_empty()
+                && !is_implied
+                && (!is_written || !is_reached && source.column.is_some() && spares_column)
+        };
+        if !self.changes.iter().filter(|change| change.statement >= from).all(leaves_it) {
+            return Err("the migration may write to it too");
+        }
+        if source.column.as_ref().is_some_and(Column::is_virtual) {
+            return Err("it is a virtual column");
+        }
+        let (column, rejects_insert) =
+            (source.column_name().map(str::to_owned), fenced.insert.clone().unwrap_or_default());
+        Ok(FencedSource { column, rejects_insert, is_total: true })
+    }
+}
