@@ -18,6 +18,8 @@ pub struct Case {
     rows: u32,
     /// Gives a row on the second node when the run is half-way.
     pub half_way: &'static str,
+    /// The schema changes that have finished by then, and so stay after `abort`.
+    left_by_abort: Option<&'static str>,
 }
 
 pub const CASES: &[Case] = &[
@@ -29,6 +31,7 @@ pub const CASES: &[Case] = &[
         sql: "SET foreign_key_checks = 0; ALTER TABLE t ADD COLUMN added INT",
         rows: 20,
         half_way: "select 1 from information_schema.columns where table_schema = 'app' and column_name = 'added'",
+        left_by_abort: None,
     },
     Case {
         name: "rsu",
@@ -38,6 +41,7 @@ pub const CASES: &[Case] = &[
         sql: "ALTER TABLE t ADD INDEX by_note (note)",
         rows: 20,
         half_way: "select 1 from information_schema.statistics where table_schema = 'app' and index_name = 'by_note'",
+        left_by_abort: None,
     },
     Case {
         name: "rsu-conversion",
@@ -47,6 +51,7 @@ pub const CASES: &[Case] = &[
         sql: "ALTER TABLE t MODIFY n BIGINT NOT NULL",
         rows: 20,
         half_way: "select 1 from information_schema.columns where table_schema = 'app' and data_type = 'bigint'",
+        left_by_abort: None,
     },
     Case {
         name: "pt-osc",
@@ -56,6 +61,7 @@ pub const CASES: &[Case] = &[
         sql: "ALTER TABLE t MODIFY n BIGINT NOT NULL",
         rows: 20,
         half_way: "select 1 from information_schema.triggers where trigger_schema = 'app'",
+        left_by_abort: None,
     },
     Case {
         name: "rsu-guards",
@@ -65,6 +71,7 @@ pub const CASES: &[Case] = &[
         sql: "ALTER TABLE t MODIFY n BIGINT NOT NULL",
         rows: 20,
         half_way: "select 1 from information_schema.columns where table_schema = 'app' and data_type = 'bigint'",
+        left_by_abort: None,
     },
     Case {
         name: "new-column",
@@ -74,6 +81,7 @@ pub const CASES: &[Case] = &[
         sql: "ALTER TABLE t MODIFY n VARCHAR(20) NOT NULL",
         rows: 20,
         half_way: "select 1 from information_schema.triggers where trigger_schema = 'app'",
+        left_by_abort: None,
     },
     Case {
         name: "rows",
@@ -84,6 +92,7 @@ pub const CASES: &[Case] = &[
         // So many that it runs in chunks.
         rows: 70_000,
         half_way: "select 1 from app.t where n > id and id = 1",
+        left_by_abort: None,
     },
     Case {
         name: "shadow-table",
@@ -93,8 +102,33 @@ pub const CASES: &[Case] = &[
         sql: "ALTER TABLE t MODIFY n BIGINT NOT NULL",
         rows: 20,
         half_way: "select 1 from information_schema.triggers where trigger_schema = 'app'",
+        left_by_abort: None,
+    },
+    REPLAYED_BACKFILL,
+    Case {
+        name: "fenced-backfill",
+        since: 8,
+        policy: "",
+        options: &[],
+        sql: "UPDATE t SET note = n; ALTER TABLE t DROP n",
+        rows: 20,
+        half_way: "select 1 from app.t where id = 1 and note = '1'",
+        left_by_abort: None,
     },
 ];
+
+/// It stops before the DROP. `cents` has its default then, so a row that a client inserts gets 0, and not NULL.
+pub const REPLAYED_BACKFILL: Case = Case {
+    name: "replayed-backfill",
+    since: 8,
+    policy: "",
+    options: &[],
+    sql: "ALTER TABLE t ADD cents INT; UPDATE t SET cents = n * 100; \
+          ALTER TABLE t MODIFY cents INT NOT NULL DEFAULT 0; ALTER TABLE t DROP n",
+    rows: 20,
+    half_way: r#"select 1 from galera_schema.journal where body like '{"state":{"pass":3,%'"#,
+    left_by_abort: Some("ALTER TABLE t ADD cents INT NOT NULL DEFAULT 0"),
+};
 
 /// Makes `t`, as every case finds it.
 pub async fn set_up(sandbox: &Sandbox, name: &str, rows: u32) {
@@ -112,9 +146,15 @@ pub fn fill(rows: u32, changed: u32) -> String {
     format!("insert into t select {values} from seq_1_to_{rows}")
 }
 
-/// A checksum of the rows of `t`.
+/// A checksum of the rows of `t`, in those of the columns with values that it has.
 pub async fn checksum(node: &Node, database: &str) -> String {
-    let sum = format!("select concat(count(*), ' ', sum(crc32(concat_ws('|', id, n, note)))) from {database}.t");
+    node.value("set statement wsrep_sync_wait = 1 for select 1").await.unwrap();
+    let columns = format!(
+        "select group_concat(column_name order by column_name) from information_schema.columns \
+         where table_schema = '{database}' and table_name = 't' and column_name in ('id', 'n', 'note', 'cents')"
+    );
+    let columns = node.value(&columns).await.unwrap().unwrap();
+    let sum = format!("select concat(count(*), ' ', sum(crc32(concat_ws('|', {columns})))) from {database}.t");
     node.value(&format!("set statement wsrep_sync_wait = 1 for {sum}")).await.unwrap().unwrap()
 }
 
@@ -149,9 +189,12 @@ impl Case {
         assert_like_plain(sandbox, &checksum(node, "plain").await).await;
     }
 
-    /// All nodes hold the table as it was, with the rows of this checksum.
+    /// All nodes hold the table as it was before the unfinished statement, with the rows of this checksum.
     pub async fn assert_undone(&self, sandbox: &Sandbox, rows: &str) {
         set_up(sandbox, "plain", self.rows).await;
+        if let Some(finished) = self.left_by_abort {
+            sandbox.nodes()[0].execute_in("plain", finished).await.unwrap();
+        }
         assert_like_plain(sandbox, rows).await;
     }
 }

@@ -131,7 +131,9 @@ async fn application(node: &Node) -> String {
 
 fn dump(node: &Node, what: &[&str]) -> String {
     let mut dump = Command::new("mariadb-dump");
-    dump.env("MYSQL_HOME", node.client_home()).args(["--compact", "--skip-lock-tables", "--databases"]).args(what);
+    dump.env("MYSQL_HOME", node.client_home())
+        .args(["--compact", "--hex-blob", "--skip-lock-tables", "--databases"])
+        .args(what);
     Ran::from(dump.output().unwrap()).expect_code(0).stdout
 }
 

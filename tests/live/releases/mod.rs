@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 
 use galera_schema::plan::FORMAT;
 
-use self::cases::CASES;
+use self::cases::{CASES, REPLAYED_BACKFILL};
 use crate::support::{Test, Tier};
 use crate::upgrade::TWO_RELEASES;
 
@@ -61,6 +61,11 @@ pub fn tests() -> Vec<Test> {
                     progress::a_paused_run_is_resumed(release)
                 }),
             ]);
+        }
+        if release.0 >= REPLAYED_BACKFILL.since {
+            tests.push(Test::new(Tier::Full, &name("writes_meanwhile_are_replayed"), move || {
+                stored_runs::writes_meanwhile_are_replayed(release)
+            }));
         }
         for case in CASES.iter().filter(|case| case.since <= release.0) {
             let name = |test: &str| name(&format!("{}_{test}", case.name.replace('-', "_")));

@@ -14,8 +14,8 @@ use crate::sites::site;
 use crate::support::{schema, schema_with, until};
 use crate::upgrade::{Site, new};
 
-/// How long a run gets to reach its next event.
-const BETWEEN_EVENTS: Duration = Duration::from_millis(300);
+/// How long a run gets to wake up after an event was read, and its last write to reach the other nodes.
+const SETTLE: Duration = Duration::from_millis(100);
 
 pub async fn record() -> Result<Completion, Error> {
     let Ok(number) = std::env::var("SCHEMA_RECORD_RELEASE") else {
@@ -67,7 +67,8 @@ async fn killed_half_way(sandbox: &Sandbox, case: &Case) {
         null and id <> connection_id()";
     case.set_up(sandbox).await;
     let (config, arguments) = (case.config(sandbox), case.arguments(&["apply", "--yes"]));
-    let is_half_way = async || sandbox.nodes()[1].value(case.half_way).await.unwrap().is_some();
+    // The query may name the journal, which does not exist at first.
+    let is_half_way = async || matches!(sandbox.nodes()[1].value(case.half_way).await, Ok(Some(_)));
     if case.name == "rows" {
         // A chunk is no event.
         let run = Running::start(&config, &arguments);
@@ -75,20 +76,20 @@ async fn killed_half_way(sandbox: &Sandbox, case: &Case) {
         run.signal(Signal::SIGKILL);
         assert_eq!(run.end(), -1);
     } else {
-        // A copy reports no event between its start and its triggers, and one event too many lets it swap the tables.
-        let is_copy = ["pt-osc", "shadow-table"].contains(&case.name);
-        let pause = if is_copy { Duration::from_secs(5) } else { BETWEEN_EVENTS };
-        kill_when(Running::in_step(&config, &arguments), pause, is_half_way).await;
+        kill_when(Running::in_step(&config, &arguments), is_half_way).await;
     }
     let is_quiet = async || sandbox.nodes()[0].value(ITS_SESSIONS).await.unwrap().is_none();
     until("its statements have ended", is_quiet).await;
 }
 
 /// Lets a run go on event by event, and kills it where the condition holds.
-async fn kill_when(mut run: Running, pause: Duration, holds: impl AsyncFn() -> bool) {
+async fn kill_when(mut run: Running, holds: impl AsyncFn() -> bool) {
     while !holds().await {
         assert!(run.next_event(), "the run has ended");
-        tokio::time::sleep(pause).await;
+        tokio::time::sleep(SETTLE).await;
+        // One event too many may let it pass the point of no return.
+        until("the run has come as far as it can", async || run.stands_still()).await;
+        tokio::time::sleep(SETTLE).await;
     }
     run.signal(Signal::SIGKILL);
     assert_eq!(run.end(), -1);
@@ -102,7 +103,7 @@ async fn upgrade(release: Release) {
     let names = stored_runs::names_of_an_upgrade(sandbox).await;
     cases::set_up(sandbox, "app", stored_runs::KEPT_ROWS).await;
     let run = Running::in_step(&sandbox.schema_toml(), &["upgrade", "run", "--to", new()]);
-    kill_when(run, BETWEEN_EVENTS, async || drains(sandbox).await.contains("galera/n2")).await;
+    kill_when(run, async || drains(sandbox).await.contains("galera/n2")).await;
     shorten_journal(sandbox).await;
     save(sandbox, &names, release, "stopped/upgrade").await;
     release.write("upgrade-fields.txt", &interface::lines(&interface::fields_of_an_upgrade(sandbox)));

@@ -5,12 +5,12 @@ use std::process::Command;
 use galera_schema::sandbox::{Error, Sandbox};
 use serde_json::Value;
 
-use super::cases::{Case, assert_like_plain, checksum, set_up};
+use super::cases::{Case, REPLAYED_BACKFILL, assert_like_plain, checksum, set_up};
 use super::cluster_state::{Placeholders, load};
 use super::{Release, interface};
 use crate::folders::value;
 use crate::servers;
-use crate::support::{PATIENCE, Ran, Shared, schema, schema_with, shared, until};
+use crate::support::{PATIENCE, Ran, Shared, all_caught_up, schema, schema_with, shared, until};
 use crate::upgrade::{Site, new, old};
 
 /// The rows of the tables that were dropped and kept.
@@ -28,6 +28,19 @@ pub async fn is_resumed(release: Release, case: &Case) -> Result<(), Error> {
     assert!(status.contains("schema resume"), "{status}");
     schema_with(&case.config(&sandbox), &["resume", "--yes"]).expect_code(0);
     case.assert_done(&sandbox).await;
+    Ok(())
+}
+
+/// The triggers of the release record what a client writes while the run is stopped, and today's program replays it.
+pub async fn writes_meanwhile_are_replayed(release: Release) -> Result<(), Error> {
+    let sandbox = loaded(release, &format!("stopped/{}", REPLAYED_BACKFILL.name)).await;
+    let writes = "update t set n = 70 where id = 7; insert into t (id, n) values (21, 210)";
+    sandbox.nodes()[1].execute_in("app", writes).await?;
+    all_caught_up(&sandbox).await;
+    schema_with(&REPLAYED_BACKFILL.config(&sandbox), &["resume", "--yes"]).expect_code(0);
+    let cents = async |id: u32| value(&sandbox, &format!("select cents from app.t where id = {id}")).await;
+    assert_eq!(cents(7).await?, "7000", "the updated row");
+    assert_eq!(cents(21).await?, "21000", "the inserted row");
     Ok(())
 }
 
