@@ -5,6 +5,7 @@ use std::io;
 use super::response::{
     AUTOCOMMIT, Form, IN_TRANSACTION, Kind, NO_BACKSLASH_ESCAPES, Response, ResponseState, length_encoded_int,
 };
+use super::transaction::Status;
 use crate::server_error;
 use crate::wire::{Agreed, HEADER_BYTES, MAX_PAYLOAD_BYTES, Wire, packets, read_head};
 
@@ -35,6 +36,9 @@ pub struct BackendConnection {
     pub(super) row_count: Option<u64>,
     /// The last command ended with an error.
     pub(super) has_failed: bool,
+    /// The error with which the server has aborted the client's transaction, until the client has it. The server reports an abort
+    /// only once, to whichever command comes next, and that may be one of the endpoint's own.
+    abort: Option<Reply>,
 }
 
 /// An answer that was read to its end.
@@ -71,7 +75,7 @@ impl ServerError {
 
 impl BackendConnection {
     pub(super) fn new(wire: Wire, agreed: Agreed, thread: u32) -> Self {
-        Self { wire, agreed, status: 0, thread, busy: false, row_count: None, has_failed: false }
+        Self { wire, agreed, status: 0, thread, busy: false, row_count: None, has_failed: false, abort: None }
     }
 
     /// The node's number for the session.
@@ -84,9 +88,31 @@ impl BackendConnection {
         self.status & (IN_TRANSACTION | AUTOCOMMIT | NO_BACKSLASH_ESCAPES)
     }
 
-    /// Whether a transaction is open, as far as the server has said.
+    /// Whether a transaction is open, as far as the client can know.
     pub(crate) fn is_in_transaction(&self) -> bool {
-        self.status & IN_TRANSACTION != 0
+        self.status & IN_TRANSACTION != 0 || self.abort.is_some()
+    }
+
+    pub(super) fn status(&self) -> Status {
+        Status { autocommit: self.status & AUTOCOMMIT != 0, in_transaction: self.is_in_transaction() }
+    }
+
+    /// Takes the error that the client must get in place of its next statement, because its transaction was aborted.
+    pub(crate) fn take_abort(&mut self) -> Option<Reply> {
+        self.has_failed |= self.abort.is_some();
+        self.abort.take()
+    }
+
+    /// Sends a command of the client's and reads the answer to its end, unless its transaction was aborted.
+    pub(super) async fn forward(&mut self, command: &[u8], kind: Kind) -> io::Result<Reply> {
+        if let Some(abort) = self.take_abort() {
+            return Ok(abort);
+        }
+        let reply = self.command(command, kind).await?;
+        if reply.has_lost_conflict() {
+            self.take_abort();
+        }
+        Ok(reply)
     }
 
     /// The answer to a change of rows that ran in another session. `id` is the first AUTO_INCREMENT value that it made, or 0.
@@ -129,7 +155,7 @@ impl BackendConnection {
     }
 
     /// Sends one command and reads the answer to its end.
-    pub(super) async fn command(&mut self, command: &[u8], kind: Kind) -> io::Result<Reply> {
+    async fn command(&mut self, command: &[u8], kind: Kind) -> io::Result<Reply> {
         let reply = self.commands(&[(command, kind)]).await?.pop().unwrap_or_default();
         if reply.error.is_some() && self.is_in_transaction() {
             self.read_status().await?;
@@ -171,6 +197,10 @@ impl BackendConnection {
                     (self.status, self.has_failed) = (answer.status.unwrap_or(self.status), answer.failed);
                     reply.status_at = answer.status_at.map(|place| at + place);
                     reply.error = answer.failed.then(|| ServerError::read(payload));
+                    if reply.has_lost_conflict() && self.is_in_transaction() {
+                        self.status &= !IN_TRANSACTION;
+                        self.abort = Some(reply.clone());
+                    }
                     return Ok(reply);
                 }
             }
@@ -194,7 +224,12 @@ impl BackendConnection {
     /// # Errors
     /// When the connection breaks.
     pub async fn values(&mut self, sql: &str) -> io::Result<Texts> {
-        Ok(self.ask(sql).await?.rows(self.agreed.short))
+        let mut reply = self.ask(sql).await?;
+        // The error is that of the client's transaction, and not of this query.
+        if reply.has_lost_conflict() {
+            reply = self.ask(sql).await?;
+        }
+        Ok(reply.rows(self.agreed.short))
     }
 }
 

@@ -25,6 +25,8 @@ pub(super) enum Intent {
     /// The statement rolls back a part of the transaction, or may.
     PartialRollback,
     Commit,
+    /// The statement commits the open transaction, gives table locks back, and begins a transaction.
+    Begin,
     /// The statement sets the default database.
     Use,
     /// The statement creates or drops a temporary table.
@@ -45,6 +47,12 @@ pub(super) enum Intent {
     Execute(String),
     /// EXECUTE IMMEDIATE text: what gives the text.
     ExecuteText(String),
+}
+
+impl Intent {
+    pub(super) fn ends_transaction(&self) -> bool {
+        matches!(self, Self::Commit | Self::Rollback | Self::Begin)
+    }
 }
 
 pub(super) fn classify(text: &str, dialect: Dialect) -> Intent {
@@ -82,7 +90,7 @@ pub(super) fn classify(text: &str, dialect: Dialect) -> Intent {
                 () if is("ROLLBACK") && !tokens.iter().any(|token| token.is_word(text, "TO")) => Intent::Rollback,
                 () if is("ROLLBACK") || is("XA") => Intent::PartialRollback,
                 () if is("COMMIT") => Intent::Commit,
-                () if is("START") || is("BEGIN") => Intent::Unlock,
+                () if is("START") || is("BEGIN") => Intent::Begin,
                 () if is("SAVEPOINT") => Intent::Savepoint,
                 () => Intent::Other,
             }
@@ -114,6 +122,12 @@ pub(super) fn listed_tables(tree: &Statement) -> Vec<ObjectName> {
 /// Whether a statement calls a procedure or is a block, so that the server may run DDL for it.
 pub(super) fn may_hold_ddl(text: &str, asked: &Intent, dialect: Dialect) -> bool {
     *asked == Intent::Call || *asked == Intent::Rows && crate::ddl::parse(text, dialect).kind == Kind::Compound
+}
+
+/// Whether a statement is a query or a SET that may read rows: from a table, or through a function.
+pub(super) fn may_read_rows(text: &str, asked: &Intent, dialect: Dialect) -> bool {
+    matches!(asked, Intent::Other | Intent::Set)
+        && sql::tokens(text, dialect).iter().any(|token| token.is_word(text, "FROM") || token.is_punct(b'('))
 }
 
 /// The tables of an UPDATE, a DELETE or an INSERT .. SELECT that needs nothing of its session, and leaves it nothing.
@@ -293,7 +307,7 @@ mod tests {
             ("ROLLBACK TO SAVEPOINT s", Intent::PartialRollback),
             ("SAVEPOINT s", Intent::Savepoint),
             ("LOCK TABLES t WRITE", Intent::Lock),
-            ("start transaction", Intent::Unlock),
+            ("start transaction", Intent::Begin),
             ("COMMIT", Intent::Commit),
         ] {
             assert_eq!(classify(text, dialect), expected, "{text}");

@@ -11,6 +11,7 @@ mod dry_run;
 pub(crate) mod replay;
 mod response;
 mod retry;
+mod transaction;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;

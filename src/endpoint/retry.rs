@@ -22,7 +22,7 @@ impl Reply {
 impl BackendConnection {
     /// Whether the next statement commits by itself.
     pub(super) fn autocommits(&self) -> bool {
-        self.status & (AUTOCOMMIT | IN_TRANSACTION) == AUTOCOMMIT
+        self.status().autocommit && !self.is_in_transaction()
     }
 
     /// Runs a row change or a CALL as one transaction, until it commits. It must change nothing that a rollback leaves.
@@ -33,6 +33,8 @@ impl BackendConnection {
         self.ask("SET SESSION autocommit = 0").await?;
         let mut reply =
             retry!(TRIES, Backoff::Growing(20), self.as_one_transaction(sql).await?, it if it.has_lost_conflict());
+        // These transactions were the endpoint's, and `reply` says how the last one has ended.
+        self.take_abort();
         self.ask("SET SESSION autocommit = 1").await?;
         reply.remove_status(IN_TRANSACTION);
         reply.add_status(AUTOCOMMIT);

@@ -1,6 +1,7 @@
 //! One client, from its login to its end.
 
 mod pump;
+mod row_change;
 mod session_bound;
 mod writes;
 
@@ -16,12 +17,13 @@ use session_bound::Freed;
 use writes::Writes;
 
 use super::backend::{BackendConnection, Reply};
-use super::classify::{Intent, Prepared, PreparedText, classify, may_hold_ddl, without_socket};
+use super::classify::{Intent, Prepared, PreparedText, classify, may_hold_ddl, may_read_rows, without_socket};
 use super::response::{Form, Kind, MORE_RESULTS, Response};
+use super::transaction::{End, Handling, Transaction};
 use super::{Change, EndpointState, Lock, Registration, Request, Waiting, dry_run};
 use crate::ddl::ast::ObjectName;
 use crate::dml::{Name, SessionUse, with_row_count};
-use crate::plan::{MAX_ROWS_PER_TRANSACTION, OWN_SESSION_VARIABLE, is_unreplicated, locked_tables};
+use crate::plan::{OWN_SESSION_VARIABLE, is_unreplicated, locked_tables};
 use crate::server_error;
 use crate::sql::{self, Dialect, TableName, TokenKind, hex_text, quote_name};
 use crate::wire::{Greeting, HEADER_BYTES, Login, Message, Wire, error, packets, relay_auth_exchange, relay_login};
@@ -67,15 +69,12 @@ struct Client {
     dialect: Dialect,
     initial: Dialect,
     prepared: Prepared,
-    /// Rows were written since the last transaction ended.
-    wrote: bool,
+    transaction: Transaction,
     writes: Writes,
     /// The default database, empty without one. `None` after a statement that may have changed it.
     database: Option<String>,
     /// A statement has run that may have created a temporary table.
     may_have_temporary_tables: bool,
-    /// The SAVEPOINTs of the transaction, in their order.
-    savepoints: Vec<String>,
     /// The LOCK TABLES that is in force. The locks are given back while a schema change runs, which they would hold up.
     locks: Option<String>,
     /// The engine was notified of the session's table locks.
@@ -122,11 +121,10 @@ pub(super) async fn serve(wire: Wire, shared: EndpointState) -> io::Result<()> {
         dialect: initial,
         initial,
         prepared: Prepared::default(),
-        wrote: false,
+        transaction: Transaction::default(),
         writes: Writes::default(),
         database: Some(database),
         may_have_temporary_tables: !column(2).is_empty(),
-        savepoints: Vec::new(),
         locks: None,
         is_fenced: false,
         has_long_data: false,
@@ -146,9 +144,6 @@ impl Client {
         loop {
             let in_transaction = self.backend.lock().await.is_in_transaction();
             self.registration.note_transaction_state(in_transaction);
-            if !in_transaction {
-                self.savepoints.clear();
-            }
             let message = match self.wire.message().await {
                 Ok(message) => message,
                 Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(()),
@@ -189,18 +184,18 @@ impl Client {
                     ) {
                         return Ok(());
                     }
-                    backend.status = 0;
+                    // The login's answer was relayed unread, and the session has the server's `autocommit` again.
+                    backend.keep_alive().await?;
                     drop(backend);
-                    self.reset_session_state();
+                    self.reset_session_state().await;
                 }
                 command::RESET => {
                     self.relay_command(&message, Kind::One).await?;
-                    self.reset_session_state();
-                    self.report_commit_and_unlock().await?;
+                    self.reset_session_state().await;
                 }
                 command::SET_OPTION => {
                     let mut backend = self.backend.lock().await;
-                    let reply = backend.command(&message.payload, Kind::One).await?;
+                    let reply = backend.forward(&message.payload, Kind::One).await?;
                     if reply.error.is_none() {
                         // MYSQL_OPTION_MULTI_STATEMENTS_ON.
                         backend.agreed.several = message.payload.get(1..3) == Some(&[0, 0]);
@@ -225,13 +220,15 @@ impl Client {
         }
     }
 
-    fn reset_session_state(&mut self) {
+    /// The server has rolled the transaction back, and has forgotten all that the session had.
+    async fn reset_session_state(&mut self) {
+        self.backend.lock().await.take_abort();
+        self.end_transaction(End::RolledBack).await;
         self.prepared = Prepared::default();
         self.dialect = self.initial;
-        self.wrote = false;
-        self.writes.pending.clear();
         self.database = None;
         self.locks = None;
+        self.lower_fence().await;
     }
 
     /// The default database; empty without one.
@@ -246,6 +243,7 @@ impl Client {
 
     /// What a statement that is about to run does to the session, as far as it matters later.
     fn track_session_effects(&mut self, text: &str, asked: &Intent) {
+        self.transaction.note(asked, may_read_rows(text, asked, self.dialect));
         self.follow_writes(text, asked);
         if *asked == Intent::Call {
             self.shared.note_call();
@@ -253,11 +251,8 @@ impl Client {
         self.may_have_temporary_tables |= matches!(asked, Intent::Call | Intent::Temporary);
         match asked {
             Intent::Use => self.database = None,
-            Intent::Rows | Intent::Call | Intent::Bulk(_) => self.wrote = true,
-            Intent::Rollback => self.wrote = false,
-            Intent::Savepoint => self.savepoints.push(text.to_owned()),
             Intent::Lock => self.locks = Some(text.to_owned()),
-            Intent::Unlock => self.locks = None,
+            Intent::Unlock | Intent::Begin => self.locks = None,
             _ => {}
         }
     }
@@ -300,24 +295,26 @@ impl Client {
         };
         let has_file = parts.iter().any(|(part, _)| asks_for_file(part.text));
         let is_recorded = !has_file && parts.iter().any(|(_, asked)| self.is_recorded(asked));
+        // The status after the last statement does not show where a transaction has ended before it.
+        let hides_an_end = !has_file && parts.len() > 1 && parts.iter().any(|(_, asked)| asked.ends_transaction());
         if let [(part, asked)] = &parts[..] {
             if has_file && !suspect {
                 return self.load_file(message, part.text, asked).await;
             }
             if let Some(query) = without_socket(part.text, self.dialect) {
                 let message = Message { number: 0, payload: [&[command::QUERY], query.as_bytes()].concat() };
-                return self.relay_command(&message, Kind::Results).await;
+                return self.relay_statement(&message).await;
             }
         }
         let passes = !looks_back
             && !suspect
             && !is_recorded
+            && !hides_an_end
             && parts.iter().all(|(part, asked)| plain(asked) && !may_hold_ddl(part.text, asked, self.dialect));
         // If several statements may not be sent at once, the node reports that itself.
         if passes || (parts.len() > 1 && !several) {
             parts.iter().for_each(|(part, asked)| self.track_session_effects(part.text, asked));
-            self.relay_command(message, Kind::Results).await?;
-            return self.report_commit_and_unlock().await;
+            return self.relay_statement(message).await;
         }
         if has_file {
             return self
@@ -342,7 +339,7 @@ impl Client {
             if goes_on {
                 reply.add_status(MORE_RESULTS);
             }
-            self.report_commit_and_unlock().await?;
+            self.after_statement(reply.error.is_some()).await;
             self.wire.send(&reply.renumbered_packets(&mut number)).await?;
             if !goes_on {
                 break;
@@ -360,10 +357,12 @@ impl Client {
         self.journal_commit_intent(expected.as_ref(), asked).await;
         self.track_session_effects(text, asked);
         self.relay_command(message, Kind::Results).await?;
-        if !self.backend.lock().await.has_failed {
+        let has_failed = self.backend.lock().await.has_failed;
+        if !has_failed {
             self.note_write_outcome(expected, Reply::done()).await?;
         }
-        self.report_commit_and_unlock().await
+        self.after_statement(has_failed).await;
+        Ok(())
     }
 
     /// Runs one statement whose answer is read here.
@@ -378,8 +377,8 @@ impl Client {
         if let Intent::Bulk(tables) = &asked {
             return self.run_bulk_change(part, tables, &command, number).await;
         }
-        let is_alone = self.locks.is_none() && part.is_utf8() && self.backend.lock().await.autocommits();
-        if is_alone && asked == Intent::Call && replaced.is_none() {
+        let may_repeat = self.handling(part, false).await == Handling::Repeat;
+        if may_repeat && asked == Intent::Call && replaced.is_none() {
             let reply = self.run_change(part.text, true, number).await?;
             self.track_session_effects(part.text, &asked);
             return Ok(reply);
@@ -387,7 +386,7 @@ impl Client {
         if let Some(refusal) = self.objection_to_ddl(part.text, &asked).await {
             return Ok(refusal);
         }
-        if is_alone && self.executes_row_change(&asked).await? {
+        if may_repeat && self.executes_row_change(&asked).await? {
             self.track_session_effects(part.text, &Intent::Rows);
             return self.backend.lock().await.until_committed(replaced.as_deref().unwrap_or(part.text)).await;
         }
@@ -421,7 +420,7 @@ impl Client {
             Some((inner, tables)) if !self.is_temporary(&tables).await? => {
                 self.run_change_in_database(database, &inner, number).await
             }
-            _ => self.backend.lock().await.command(&command, Kind::Results).await,
+            _ => self.backend.lock().await.forward(&command, Kind::Results).await,
         }
     }
 
@@ -553,65 +552,6 @@ impl Client {
         Ok(definition.is_some_and(|text| text.starts_with("CREATE TEMPORARY")))
     }
 
-    /// Runs a change of rows as it is. One that is large, or that loses against clients on other nodes, is run by the engine
-    /// instead, if nothing else was written in its transaction.
-    async fn run_bulk_change(
-        &mut self,
-        part: &Part<'_>,
-        tables: &[Name],
-        command: &[u8],
-        number: &mut u8,
-    ) -> io::Result<Reply> {
-        let alone = !self.wrote && self.locks.is_none() && part.is_utf8();
-        if alone
-            && !self.backend.lock().await.is_in_transaction()
-            && self.expected_rows(part.text).await? > MAX_ROWS_PER_TRANSACTION
-            && self.is_for_any_session(part.text, tables).await?
-        {
-            return self.run_change(part.text, true, number).await;
-        }
-        self.track_session_effects(part.text, &Intent::Rows);
-        let begun = self.backend.lock().await.is_in_transaction();
-        let reply = self.backend.lock().await.command(command, Kind::Results).await?;
-        if !reply.has_lost_conflict() {
-            return Ok(reply);
-        }
-        // The server has rolled the whole transaction back.
-        self.track_session_effects("ROLLBACK", &Intent::Rollback);
-        if alone && self.is_for_any_session(part.text, tables).await? {
-            let mut instead = self.run_change(part.text, true, number).await?;
-            if begun && instead.error.is_none() {
-                // What comes next belongs to the client's transaction.
-                let mut backend = self.backend.lock().await;
-                for sql in ["START TRANSACTION"].into_iter().chain(self.savepoints.iter().map(String::as_str)) {
-                    backend.ask(sql).await?;
-                }
-                instead.add_status(backend.state());
-            }
-            return Ok(instead);
-        }
-        Ok(reply)
-    }
-
-    /// Whether a statement means the same in a session of the engine: no temporary tables, and texts in UTF-8.
-    async fn is_for_any_session(&mut self, text: &str, tables: &[Name]) -> io::Result<bool> {
-        for (database, table) in tables {
-            if self.is_temporary_table(database.as_deref(), table).await? {
-                return Ok(false);
-            }
-        }
-        Ok(text.is_ascii()
-            || self.value("@@character_set_client").await?.is_some_and(|charset| charset.starts_with("utf8")))
-    }
-
-    /// How many rows the server expects to look at.
-    async fn expected_rows(&mut self, text: &str) -> io::Result<u64> {
-        /// The place of `rows` in the answer to EXPLAIN.
-        const EXPLAIN_ROWS_COLUMN: usize = 8;
-        let rows = self.backend.lock().await.values(&format!("EXPLAIN {text}")).await?;
-        Ok(rows.iter().filter_map(|row| row.get(EXPLAIN_ROWS_COLUMN)?.as_ref()?.parse().ok()).max().unwrap_or(0))
-    }
-
     /// Has a schema change run that was prepared in this database. The server keeps that with the text, whatever USE came since.
     async fn run_change_in_database(
         &mut self,
@@ -638,14 +578,19 @@ impl Client {
             Reply::refusal(server_error::SERVER_SHUTDOWN, "08S01", "The endpoint is closing. Run the command again.")
         };
         let (reply, mut answer) = oneshot::channel();
+        if let Some(abort) = self.backend.lock().await.take_abort() {
+            return Ok(abort);
+        }
         if self.locks.is_some() {
             self.backend.lock().await.ask("UNLOCK TABLES").await?;
         }
         self.writes.by_engine = true;
         let Freed { sql, charset, needs_own_session } = self.session_independent_ddl(text).await?;
+        let writes = if of_rows { Vec::new() } else { std::mem::take(&mut self.transaction.writes) };
+        let writes = self.with_database(writes);
         let change = Change {
             of_rows,
-            writes: if of_rows { Vec::new() } else { self.take_writes() },
+            writes,
             sql,
             needs_own_session,
             dialect: self.dialect,
@@ -655,7 +600,7 @@ impl Client {
         // A request that cannot be sent is dropped, which ends the wait below.
         let _ = self.shared.requests.send(Request::Change(change));
         let (mut next, mut is_there) = (Instant::now() + KEEP_ALIVE_INTERVAL, true);
-        loop {
+        let mut answer = loop {
             tokio::select! {
                 heard = self.wire.fill(), if is_there && self.wire.unread().is_empty() => {
                     is_there = heard.is_ok();
@@ -663,20 +608,7 @@ impl Client {
                         tracing::warn!("{CLIENT_GONE}");
                     }
                 }
-                answer = &mut answer => {
-                    let mut backend = self.backend.lock().await;
-                    if let Some(charset) = &charset {
-                        backend.ask(&format!("SET SESSION character_set_client = {charset}")).await?;
-                    }
-                    if let Some(locks) = &self.locks {
-                        lock_again(&mut backend, locks, self.dialect).await?;
-                    }
-                    // The change has committed it, unless the server could not read the change.
-                    self.wrote = (self.wrote || of_rows) && backend.is_in_transaction();
-                    let mut answer = answer.unwrap_or_else(|_| closing());
-                    answer.add_status(backend.state());
-                    return Ok(answer);
-                }
+                answer = &mut answer => break answer.unwrap_or_else(|_| closing()),
                 () = sleep_until(next) => {
                     next = Instant::now() + KEEP_ALIVE_INTERVAL;
                     if self.hears_progress && is_there {
@@ -689,7 +621,24 @@ impl Client {
                     }
                 }
             }
+        };
+        let mut backend = self.backend.lock().await;
+        // The engine has answered with any conflict that the client's transaction has lost.
+        backend.take_abort();
+        // A schema change commits, also one that then fails. Not so if the server could not read it.
+        let has_committed = !of_rows && !backend.is_in_transaction() && !answer.has_lost_conflict();
+        if let Some(charset) = &charset {
+            backend.ask(&format!("SET SESSION character_set_client = {charset}")).await?;
         }
+        if let Some(locks) = &self.locks {
+            lock_again(&mut backend, locks, self.dialect).await?;
+        }
+        answer.add_status(backend.state());
+        drop(backend);
+        if has_committed {
+            self.end_transaction(End::Committed).await;
+        }
+        Ok(answer)
     }
 
     /// PREPARE passes, and the text is remembered.
@@ -698,7 +647,7 @@ impl Client {
             self.prepared.forget_last();
             return self.wire.send(&error(1, server_error::SYNTAX_ERROR, "42000", ONE_NODE_COMMENT_REFUSAL)).await;
         }
-        let reply = self.backend.lock().await.command(&message.payload, Kind::Prepared).await?;
+        let reply = self.backend.lock().await.forward(&message.payload, Kind::Prepared).await?;
         if reply.error.is_none()
             && let Some(number) =
                 reply.bytes.get(HEADER_BYTES + 1..HEADER_BYTES + 5).and_then(|four| four.try_into().ok())
@@ -736,6 +685,7 @@ impl Client {
         {
             let mut number = message.next_number();
             let reply = self.run_change_in_database(database, text, &mut number).await?;
+            self.after_statement(reply.error.is_some()).await;
             return self.wire.send(&reply.renumbered_packets(&mut number)).await;
         }
         let text = text.unwrap_or_default();
@@ -748,8 +698,7 @@ impl Client {
         };
         if expected.is_none() && !is_bulk {
             self.track_session_effects(&text, &found);
-            self.relay_command(message, Kind::Results).await?;
-            return self.report_commit_and_unlock().await;
+            return self.relay_statement(message).await;
         }
         let mut number = message.next_number();
         let done = self.reply_if_done_before(expected.as_ref()).await?;
@@ -765,27 +714,42 @@ impl Client {
             }
             (None, _) => {
                 self.track_session_effects(&text, &found);
-                let reply = self.backend.lock().await.command(&message.payload, Kind::Results).await?;
+                let reply = self.backend.lock().await.forward(&message.payload, Kind::Results).await?;
                 self.note_write_outcome(expected, reply).await?
             }
         };
-        self.report_commit_and_unlock().await?;
+        self.after_statement(reply.error.is_some()).await;
         self.wire.send(&reply.renumbered_packets(&mut number)).await
     }
 
-    /// Reports when rows that the client wrote are there to stay, and when it has given its locks back.
-    async fn report_commit_and_unlock(&mut self) -> io::Result<()> {
+    /// Reports what a statement has ended: the client's table locks, or its transaction.
+    async fn after_statement(&mut self, has_failed: bool) {
+        self.lower_fence().await;
+        let status = self.backend.lock().await.status();
+        if let Some(end) = self.transaction.follow(status, has_failed) {
+            self.end_transaction(end).await;
+        }
+    }
+
+    /// Has the engine let other writers in again, once the session holds no table locks.
+    async fn lower_fence(&mut self) {
         if self.is_fenced && self.locks.is_none() {
             self.fence(Vec::new()).await;
         }
-        let (in_transaction, has_failed) = {
-            let backend = self.backend.lock().await;
-            (backend.is_in_transaction(), backend.has_failed)
-        };
-        if !in_transaction {
-            self.wrote = false;
-            self.record_writes(has_failed).await;
-        }
+    }
+
+    /// Closes the record of the transaction, and has the engine journal what stays of it.
+    async fn end_transaction(&mut self, end: End) {
+        let status = self.backend.lock().await.status();
+        let ended = self.transaction.close(status);
+        self.record_writes(ended.writes, end).await;
+    }
+
+    /// Relays a statement whose answer is not read here.
+    async fn relay_statement(&mut self, message: &Message) -> io::Result<()> {
+        self.relay_command(message, Kind::Results).await?;
+        let has_failed = self.backend.lock().await.has_failed;
+        self.after_statement(has_failed).await;
         Ok(())
     }
 
@@ -793,12 +757,17 @@ impl Client {
     async fn relay_command(&mut self, message: &Message, kind: Kind) -> io::Result<()> {
         let mut backend = self.backend.lock().await;
         backend.row_count = None;
+        if kind == Kind::Results
+            && let Some(abort) = backend.take_abort()
+        {
+            return self.wire.send(&abort.renumbered_packets(&mut message.next_number())).await;
+        }
         backend.wire.send(&message.packets()).await?;
         let Some(mut answer) = Response::new(kind, Form { short: backend.agreed.short }) else { return Ok(()) };
         let ended = pump(&mut backend.wire, &mut self.wire, &mut answer).await;
         backend.status = answer.status.unwrap_or(backend.status);
         backend.has_failed = answer.failed;
-        if answer.failed && !self.writes.pending.is_empty() {
+        if answer.failed && (backend.is_in_transaction() || !self.transaction.writes.is_empty()) {
             backend.read_status().await?;
         }
         ended

@@ -12,6 +12,7 @@ use crate::dml::{self, Change, Clauses, SessionUse, Verb};
 use crate::endpoint::backend::Reply;
 use crate::endpoint::classify::Intent;
 use crate::endpoint::replay::{Answer, Doubt, MemoryIndex, Ran, Verdict, Write};
+use crate::endpoint::transaction::End;
 use crate::endpoint::{Repetition, Request, Waiting, digest};
 use crate::server_error;
 use crate::sql::{self, Dialect, TokenKind, has_secret_keyword};
@@ -33,8 +34,6 @@ const OUTDATED_WRITE_ERRORS: [u16; 6] = [
 /// The row changes of a session.
 #[derive(Default)]
 pub(super) struct Writes {
-    /// The row changes of the open transaction.
-    pub(super) pending: Vec<Write>,
     /// How many row changes were given a digest.
     count: usize,
     /// The engine has run the last statement, and has a record of its own.
@@ -55,28 +54,23 @@ impl Client {
     pub(super) fn is_recorded(&self, asked: &Intent) -> bool {
         match asked {
             Intent::Rows | Intent::Bulk(_) => self.writes.count < MAX_RECORDED_WRITES,
-            Intent::Commit => !self.writes.pending.is_empty(),
+            Intent::Commit => !self.transaction.writes.is_empty(),
             _ => false,
         }
     }
 
-    /// Notes what a statement reads, and what it writes or takes back.
+    /// Notes what a statement reads and writes.
     pub(super) fn follow_writes(&mut self, text: &str, asked: &Intent) {
         match asked {
             Intent::Rows | Intent::Bulk(_) | Intent::Call => {
                 let write = Write { tables: changed_tables(text, self.dialect), ..Write::default() };
-                if self.writes.pending.last() != Some(&write) {
-                    self.writes.pending.push(write);
+                if self.transaction.writes.last() != Some(&write) {
+                    self.transaction.writes.push(write);
                 }
             }
-            Intent::Rollback => self.writes.pending.clear(),
             Intent::Other | Intent::Set => {
                 self.shared.note_query(text);
                 self.shared.replay().note_read(tables_read(text, self.dialect));
-            }
-            // It is unknown what of the transaction stays.
-            Intent::PartialRollback => {
-                self.writes.pending.iter_mut().for_each(|it| it.doubt = Some(Doubt::Unconfirmed))
             }
             _ => {}
         }
@@ -121,7 +115,7 @@ impl Client {
             sql: (values.is_empty() && change.is_some() && inner == text).then(|| text.to_owned()),
             ..Write::default()
         };
-        Ok(Some(Expected { write, text: inner, verdict, after: self.writes.pending.len() }))
+        Ok(Some(Expected { write, text: inner, verdict, after: self.transaction.writes.len() }))
     }
 
     /// The row change or CALL that a statement is, or that it executes.
@@ -164,7 +158,7 @@ impl Client {
     /// constants go without, because loops over rows consist of them.
     pub(super) async fn journal_commit_intent(&mut self, expected: Option<&Expected>, asked: &Intent) {
         let commits = match asked {
-            Intent::Commit | Intent::Change(_) => self.writes.pending.clone(),
+            Intent::Commit | Intent::Begin | Intent::Change(_) => self.transaction.writes.clone(),
             _ if self.backend.lock().await.autocommits() => Vec::from_iter(expected.map(|it| it.write.clone())),
             _ => return,
         };
@@ -180,7 +174,7 @@ impl Client {
             Some(sql) => self.backend.lock().await.retry_if_parent_missing(sql, reply).await?,
             None => reply,
         };
-        self.writes.pending.truncate(after);
+        self.transaction.writes.truncate(after);
         let is_repeating = self.shared.replay().is_repeating(&write.database);
         match (&reply.error, verdict) {
             (Some(error), Verdict::DoneIfRefused(place))
@@ -197,7 +191,7 @@ impl Client {
                     None => ((0, 0), Some(Doubt::NeedsResult)),
                 };
                 // A backfill is a run of its own, and so has its record.
-                self.writes.pending.extend((!reply.has_run_record).then_some(Write { rows, id, doubt, ..write }));
+                self.transaction.writes.extend((!reply.has_run_record).then_some(Write { rows, id, doubt, ..write }));
             }
         }
         Ok(reply)
@@ -218,9 +212,8 @@ impl Client {
         Ok(reply)
     }
 
-    /// Takes the row changes of the transaction, which is about to be committed, or has been.
-    pub(super) fn take_writes(&mut self) -> Vec<Write> {
-        let mut writes = std::mem::take(&mut self.writes.pending);
+    /// Gives the session's default database to the row changes that lack one.
+    pub(super) fn with_database(&self, mut writes: Vec<Write>) -> Vec<Write> {
         for write in writes.iter_mut().filter(|write| write.database.is_empty()) {
             // A query would replace the row count and the warnings of the client's last statement.
             write.database = self.database.clone().unwrap_or_default();
@@ -229,11 +222,12 @@ impl Client {
     }
 
     /// Has the engine record what the transaction has written, now that it has ended.
-    pub(super) async fn record_writes(&mut self, has_failed: bool) {
-        let mut writes = self.take_writes();
-        if has_failed {
-            // The error has rolled the transaction back, unless it came after an implicit commit.
-            writes.iter_mut().for_each(|write| write.digest = None);
+    pub(super) async fn record_writes(&mut self, writes: Vec<Write>, end: End) {
+        let mut writes = self.with_database(writes);
+        match end {
+            End::Committed => {}
+            End::RolledBack => writes.clear(),
+            End::Failed => writes.iter_mut().for_each(|write| write.digest = None),
         }
         if !writes.is_empty() {
             self.tell_engine(|waiting| Request::Wrote(writes, waiting)).await;

@@ -285,7 +285,7 @@ impl Migration<'_> {
         signals: &mut Signals,
     ) -> Result<Reply, ClientError> {
         let sql = change.sql.as_str();
-        // Committing the client's transaction is harmless here: it has at most read.
+        // Committing the client's transaction is harmless here: the endpoint hands over no statement of one that has begun.
         let session = match read_session_and_commit(change).await? {
             Ok(session) => session,
             Err(refused) => return Ok(refused),
@@ -467,12 +467,15 @@ impl Migration<'_> {
 }
 
 /// Reads the client's session settings, and commits its open transaction as the DDL would. The inner `Err` is the server's reply
-/// if the commit fails, or if the statement does not parse; the transaction then stays open.
+/// if the transaction has lost a conflict, or if the statement does not parse, which leaves it open.
 pub(super) async fn read_session_and_commit(change: &Change) -> Result<Result<ToolSession, Reply>, Failure> {
     let mut backend = change.backend.lock().await;
     let mut session = ToolSession::read(&mut backend, if change.of_rows { "DO 0" } else { &change.sql }).await?;
     if let Ok(session) = &mut session {
         session.add_collation(&mut backend, change).await?;
+    }
+    if let Some(abort) = backend.take_abort() {
+        return Ok(Err(abort));
     }
     if session.is_ok() && backend.is_in_transaction() {
         let committed = backend.ask("COMMIT").await.map_err(broken_session_failure)?;

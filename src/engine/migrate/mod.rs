@@ -13,8 +13,8 @@
 //! - A change of over 50,000 rows becomes a backfill, unless the tool has begun a transaction. Then it runs whole, and stalls the
 //!   cluster at commit. A backfill sees the tool's user variables, and answers with the server's row count and insert id. It is
 //!   not used where a trigger asks for `USER()`.
-//! - If such a change fails with 1213 and its transaction has written nothing else, it is chunked too. Those rows stay committed
-//!   even if the tool rolls back.
+//! - If a smaller one fails with 1213 and is the whole transaction, it is run as a backfill too. In any other transaction the tool
+//!   gets the error. `endpoint/transaction.rs` decides both.
 //! - Outside of a transaction, `EXECUTE` of a row change and `CALL` of a procedure that only changes rows are tried again after
 //!   1213, up to 20 times. Not a procedure that commits, sets user variables, or may change over 50,000 rows.
 //! - A new table, and additions to it while it has at most 100 rows, are sent in TOI as they are. They get no rehearsal and no

@@ -1,0 +1,66 @@
+//! Runs a client's row change as the record of its transaction decides: as it is, again after a conflict, or in chunks.
+
+use std::io;
+
+use super::{Client, Part};
+use crate::dml::Name;
+use crate::endpoint::backend::Reply;
+use crate::endpoint::classify::Intent;
+use crate::endpoint::response::Kind;
+use crate::endpoint::transaction::{Handling, RowChange};
+use crate::plan::MAX_ROWS_PER_TRANSACTION;
+
+impl Client {
+    /// How a row change runs if it comes now.
+    pub(super) async fn handling(&self, part: &Part<'_>, is_large: bool) -> Handling {
+        let change = RowChange { needs_own_session: self.locks.is_some() || !part.is_utf8(), is_large };
+        self.transaction.decide(change, self.backend.lock().await.status().autocommit)
+    }
+
+    /// Runs an UPDATE, a DELETE or an INSERT .. SELECT of these tables. `command` is how the client has sent it.
+    pub(super) async fn run_bulk_change(
+        &mut self,
+        part: &Part<'_>,
+        tables: &[Name],
+        command: &[u8],
+        number: &mut u8,
+    ) -> io::Result<Reply> {
+        // The size costs a round trip, so it is asked for only where it can matter.
+        let is_large = self.transaction.is_untouched()
+            && part.is_utf8()
+            && self.expected_rows(part.text).await? > MAX_ROWS_PER_TRANSACTION
+            && self.is_for_any_session(part.text, tables).await?;
+        let handling = self.handling(part, is_large).await;
+        if handling == Handling::Chunk {
+            return self.run_change(part.text, true, number).await;
+        }
+        self.track_session_effects(part.text, &Intent::Rows);
+        let reply = self.backend.lock().await.forward(command, Kind::Results).await?;
+        if handling == Handling::Repeat
+            && reply.has_lost_conflict()
+            && self.is_for_any_session(part.text, tables).await?
+        {
+            return self.run_change(part.text, true, number).await;
+        }
+        Ok(reply)
+    }
+
+    /// Whether a statement means the same in a session of the engine: no temporary tables, and texts in UTF-8.
+    async fn is_for_any_session(&mut self, text: &str, tables: &[Name]) -> io::Result<bool> {
+        for (database, table) in tables {
+            if self.is_temporary_table(database.as_deref(), table).await? {
+                return Ok(false);
+            }
+        }
+        Ok(text.is_ascii()
+            || self.value("@@character_set_client").await?.is_some_and(|charset| charset.starts_with("utf8")))
+    }
+
+    /// How many rows the server expects to look at.
+    async fn expected_rows(&mut self, text: &str) -> io::Result<u64> {
+        /// The place of `rows` in the answer to EXPLAIN.
+        const EXPLAIN_ROWS_COLUMN: usize = 8;
+        let rows = self.backend.lock().await.values(&format!("EXPLAIN {text}")).await?;
+        Ok(rows.iter().filter_map(|row| row.get(EXPLAIN_ROWS_COLUMN)?.as_ref()?.parse().ok()).max().unwrap_or(0))
+    }
+}

@@ -1,0 +1,170 @@
+//! What a client's open transaction has done, and what follows from that for its next row change.
+//!
+//! The transaction is the client's own. Another session may run a statement in its place only if nothing came before it in the
+//! transaction: a repetition would rest on reads that the server has aborted, and a commit would take a savepoint away.
+
+use super::classify::Intent;
+use super::replay::{Doubt, Write};
+
+/// What the server has last said of a session. Drivers have many ways to set `autocommit`, and all of them show here.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Status {
+    pub(super) autocommit: bool,
+    pub(super) in_transaction: bool,
+}
+
+/// What is known of a row change before it runs.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct RowChange {
+    /// It needs what only the client's session has, such as its table locks.
+    pub(super) needs_own_session: bool,
+    /// It is too large for one write set, and may run in chunks.
+    pub(super) is_large: bool,
+}
+
+/// How a row change runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Handling {
+    /// Once, in the client's session. The client gets the server's answer, also error 1213.
+    Pass,
+    /// It is the whole transaction, so it may be repeated after a conflict.
+    Repeat,
+    /// The engine runs it in chunks, each of which commits.
+    Chunk,
+}
+
+/// How a transaction has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum End {
+    Committed,
+    RolledBack,
+    /// An error has rolled it back, unless that came after an implicit commit.
+    Failed,
+}
+
+/// The record of a client's open transaction. The default is that of a session between two transactions.
+#[derive(Debug, Default)]
+pub(super) struct Transaction {
+    /// The server reported a transaction after the client's last statement. The endpoint's own queries can open one too, so the
+    /// present status does not say this.
+    is_open: bool,
+    has_read: bool,
+    /// Under `autocommit = 0` the server reports no transaction for a savepoint alone.
+    has_savepoint: bool,
+    has_written: bool,
+    /// The row changes that the journal gets when they commit.
+    pub(super) writes: Vec<Write>,
+    /// How the running statement ends the transaction, if it succeeds. With AND CHAIN or BEGIN, the status does not show an end.
+    ending: Option<End>,
+}
+
+impl Transaction {
+    /// Decides how the next row change runs.
+    pub(super) fn decide(&self, change: RowChange, autocommit: bool) -> Handling {
+        if change.needs_own_session || !self.is_untouched() {
+            Handling::Pass
+        } else if change.is_large {
+            Handling::Chunk
+        } else if autocommit {
+            Handling::Repeat
+        } else {
+            Handling::Pass
+        }
+    }
+
+    /// Whether a commit now would take nothing from the client.
+    pub(super) fn is_untouched(&self) -> bool {
+        !(self.is_open || self.has_read || self.has_savepoint || self.has_written)
+    }
+
+    /// Notes a statement that is about to run in the client's session.
+    pub(super) fn note(&mut self, asked: &Intent, may_read_rows: bool) {
+        self.has_read |= may_read_rows;
+        match asked {
+            Intent::Rows | Intent::Bulk(_) | Intent::Call => self.has_written = true,
+            Intent::Savepoint => self.has_savepoint = true,
+            // It is unknown what of the transaction stays.
+            Intent::PartialRollback => self.writes.iter_mut().for_each(|it| it.doubt = Some(Doubt::Unconfirmed)),
+            Intent::Rollback => self.ending = Some(End::RolledBack),
+            Intent::Commit | Intent::Begin | Intent::Lock => self.ending = Some(End::Committed),
+            _ => {}
+        }
+    }
+
+    /// Notes the status after a statement. Returns how that has ended the transaction, if it has.
+    pub(super) fn follow(&mut self, status: Status, has_failed: bool) -> Option<End> {
+        let is_only_savepoint = self.has_savepoint && !self.is_open && !status.autocommit;
+        self.is_open = status.in_transaction;
+        match self.ending.take() {
+            Some(end) if !has_failed => Some(end),
+            _ if status.in_transaction || is_only_savepoint => None,
+            Some(End::RolledBack) => Some(End::RolledBack),
+            _ if has_failed => Some(End::Failed),
+            _ => Some(End::Committed),
+        }
+    }
+
+    /// Takes the record of the transaction that has ended. The server may have opened the next one already.
+    pub(super) fn close(&mut self, status: Status) -> Self {
+        std::mem::replace(self, Self { is_open: status.in_transaction, ..Self::default() })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::endpoint::classify::{classify, may_read_rows};
+    use crate::sql::{Dialect, ServerVersion};
+
+    const SMALL: RowChange = RowChange { needs_own_session: false, is_large: false };
+    const LARGE: RowChange = RowChange { is_large: true, ..SMALL };
+
+    /// Runs statements, each with whether the server reports a transaction after it. Returns also how the last one has ended it.
+    fn after(autocommit: bool, statements: &[(&str, bool)]) -> (Transaction, Option<End>) {
+        let dialect = Dialect::new(ServerVersion::new(10, 11, 19));
+        let (mut transaction, mut end) = (Transaction::default(), None);
+        for &(sql, in_transaction) in statements {
+            let (asked, status) = (classify(sql, dialect), Status { autocommit, in_transaction });
+            transaction.note(&asked, may_read_rows(sql, &asked, dialect));
+            end = transaction.follow(status, false);
+            if end.is_some() {
+                transaction.close(status);
+            }
+        }
+        (transaction, end)
+    }
+
+    #[test]
+    fn only_a_whole_transaction_is_repeated_and_only_a_first_statement_is_chunked() {
+        use Handling::{Chunk, Pass, Repeat};
+        for (autocommit, before, small, large) in [
+            (true, &[][..], Repeat, Chunk),
+            (true, &[("SELECT n FROM t", false), ("SAVEPOINT s", false)], Repeat, Chunk),
+            (true, &[("BEGIN", true)], Pass, Pass),
+            (true, &[("BEGIN", true), ("COMMIT AND CHAIN", true)], Pass, Pass),
+            (false, &[], Pass, Chunk),
+            (false, &[("SELECT 1 FROM information_schema.tables", false)], Pass, Chunk),
+            (false, &[("SELECT n FROM t", true)], Pass, Pass),
+            (false, &[("SELECT n FROM t", true), ("ROLLBACK", false)], Pass, Chunk),
+            (false, &[("SAVEPOINT s", false), ("SET @a = 1", false)], Pass, Pass),
+            (false, &[("SAVEPOINT s", false), ("COMMIT", false)], Pass, Chunk),
+            (false, &[("SAVEPOINT s", false), ("DELETE FROM t", true), ("FLUSH STATUS", false)], Pass, Chunk),
+        ] {
+            let (transaction, _) = after(autocommit, before);
+            let decided = [SMALL, LARGE].map(|change| transaction.decide(change, autocommit));
+            assert_eq!(decided, [small, large], "{autocommit} {before:?}");
+        }
+    }
+
+    #[test]
+    fn an_end_is_seen_where_the_next_transaction_begins_at_once() {
+        for (sql, end) in [
+            ("ROLLBACK AND CHAIN", Some(End::RolledBack)),
+            ("COMMIT AND CHAIN", Some(End::Committed)),
+            ("START TRANSACTION", Some(End::Committed)),
+            ("ROLLBACK TO s", None),
+        ] {
+            assert_eq!(after(false, &[("DELETE FROM t", true), (sql, true)]).1, end, "{sql}");
+        }
+    }
+}
