@@ -2,6 +2,7 @@
 
 use std::io;
 
+use super::replay::EarlyCommit;
 use super::response::{
     AUTOCOMMIT, Form, IN_TRANSACTION, Kind, NO_BACKSLASH_ESCAPES, Response, ResponseState, length_encoded_int,
 };
@@ -52,6 +53,8 @@ pub struct Reply {
     pub error: Option<ServerError>,
     /// The statement was a run of its own, so the endpoint need not record it.
     pub(super) has_run_record: bool,
+    /// The statement has committed its rows, although the client's transaction goes on.
+    pub(crate) early_commit: Option<Box<EarlyCommit>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -290,12 +293,7 @@ impl Reply {
     }
 
     fn of(payload: &[u8], status_at: Option<usize>, error: Option<ServerError>) -> Self {
-        Self {
-            bytes: packets(1, payload),
-            status_at: status_at.map(|at| HEADER_BYTES + at),
-            error,
-            has_run_record: false,
-        }
+        Self { bytes: packets(1, payload), status_at: status_at.map(|at| HEADER_BYTES + at), error, ..Self::default() }
     }
 
     /// The row count and the insert id of an OK. `None` for a result.

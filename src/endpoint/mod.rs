@@ -27,7 +27,7 @@ use tokio::time::{Instant, sleep};
 pub(crate) use backend::{BackendConnection, Reply, ServerError, Texts};
 pub(crate) use dry_run::Throwaway;
 pub(crate) use replay::Write;
-use replay::{Answer, Doubt, MemoryIndex, Replay};
+use replay::{Answer, Doubt, EarlyCommit, MemoryIndex, Replay};
 
 use crate::config::{Node, Tls};
 use crate::migration::repair_step;
@@ -48,6 +48,14 @@ pub enum Request {
     Failed(Write, Waiting),
     /// A row change that an earlier command has completed has come again, and may be meant as a new one.
     Repeats(Repetition, oneshot::Sender<Result<Answer, Reply>>),
+    /// A row change would change stranded rows again.
+    Overwrites(Overwrite, oneshot::Sender<Result<Answer, Reply>>),
+    /// The transaction of these early commits has committed, or a person has let their rows be changed again.
+    Settled(Vec<EarlyCommit>, Waiting),
+    /// The transaction of these early commits has ended without a commit.
+    Stranded(Vec<EarlyCommit>, Waiting),
+    /// In a dry run: a client has run this row change, which would commit early if it is large on the real tables.
+    MayCommitEarly(Write, Waiting),
     /// A client is about to lock tables, or has given its locks back.
     Lock(Lock, Waiting),
     /// In a dry run: a client has logged in whose account sees these databases.
@@ -61,6 +69,12 @@ pub struct Repetition {
     pub sql: String,
     pub place: MemoryIndex,
     pub doubt: Doubt,
+}
+
+/// A row change that would change stranded rows again.
+pub struct Overwrite {
+    pub sql: String,
+    pub stranded: EarlyCommit,
 }
 
 /// The client goes on when this is dropped.
@@ -117,6 +131,10 @@ pub struct Change {
     pub of_rows: bool,
     /// The row changes of the open transaction, which the change commits.
     pub writes: Vec<Write>,
+    /// The early commits of that transaction, which the change settles.
+    pub settles: Vec<EarlyCommit>,
+    /// The session is not in autocommit mode, so the client expects that it can roll a row change back.
+    pub expects_rollback: bool,
     pub sql: String,
     /// The dialect in which the session parses the statement.
     pub dialect: Dialect,

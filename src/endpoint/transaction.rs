@@ -2,9 +2,12 @@
 //!
 //! The transaction is the client's own. Another session may run a statement in its place only if nothing came before it in the
 //! transaction: a repetition would rest on reads that the server has aborted, and a commit would take a savepoint away.
+//!
+//! Under `autocommit = 0` a large first statement is still chunked, or every backfill of Django, Alembic and Liquibase would stall
+//! the cluster. That is an [`EarlyCommit`].
 
 use super::classify::Intent;
-use super::replay::{Doubt, Write};
+use super::replay::{Doubt, EarlyCommit, Write};
 
 /// What the server has last said of a session. Drivers have many ways to set `autocommit`, and all of them show here.
 #[derive(Clone, Copy, Debug)]
@@ -48,12 +51,16 @@ pub(super) struct Transaction {
     /// The server reported a transaction after the client's last statement. The endpoint's own queries can open one too, so the
     /// present status does not say this.
     is_open: bool,
+    /// A statement of the client's has opened it: BEGIN, AND CHAIN, or the first use of a table.
+    was_begun: bool,
     has_read: bool,
     /// Under `autocommit = 0` the server reports no transaction for a savepoint alone.
     has_savepoint: bool,
     has_written: bool,
     /// The row changes that the journal gets when they commit.
     pub(super) writes: Vec<Write>,
+    /// The statements whose rows are committed already.
+    pub(super) early_commits: Vec<EarlyCommit>,
     /// How the running statement ends the transaction, if it succeeds. With AND CHAIN or BEGIN, the status does not show an end.
     ending: Option<End>,
 }
@@ -74,7 +81,7 @@ impl Transaction {
 
     /// Whether a commit now would take nothing from the client.
     pub(super) fn is_untouched(&self) -> bool {
-        !(self.is_open || self.has_read || self.has_savepoint || self.has_written)
+        !(self.was_begun || self.has_read || self.has_savepoint || self.has_written)
     }
 
     /// Notes a statement that is about to run in the client's session.
@@ -94,6 +101,7 @@ impl Transaction {
     /// Notes the status after a statement. Returns how that has ended the transaction, if it has.
     pub(super) fn follow(&mut self, status: Status, has_failed: bool) -> Option<End> {
         let is_only_savepoint = self.has_savepoint && !self.is_open && !status.autocommit;
+        self.was_begun |= status.in_transaction && !self.is_open;
         self.is_open = status.in_transaction;
         match self.ending.take() {
             Some(end) if !has_failed => Some(end),
@@ -104,9 +112,18 @@ impl Transaction {
         }
     }
 
+    /// Whether the endpoint must now open a transaction on the server, in the place of the one that chunks have committed.
+    pub(super) fn reopen(&mut self, status: Status) -> bool {
+        // BEGIN would release a savepoint.
+        let must = !(self.early_commits.is_empty() || status.autocommit || status.in_transaction || self.has_savepoint);
+        self.is_open |= must;
+        must
+    }
+
     /// Takes the record of the transaction that has ended. The server may have opened the next one already.
     pub(super) fn close(&mut self, status: Status) -> Self {
-        std::mem::replace(self, Self { is_open: status.in_transaction, ..Self::default() })
+        let is_open = status.in_transaction;
+        std::mem::replace(self, Self { is_open, was_begun: is_open, ..Self::default() })
     }
 }
 
@@ -154,6 +171,17 @@ mod tests {
             let decided = [SMALL, LARGE].map(|change| transaction.decide(change, autocommit));
             assert_eq!(decided, [small, large], "{autocommit} {before:?}");
         }
+    }
+
+    #[test]
+    fn a_large_statement_after_an_early_commit_is_chunked_until_the_client_reads() {
+        let status = |in_transaction| Status { autocommit: false, in_transaction };
+        let mut transaction = Transaction { early_commits: vec![EarlyCommit::default()], ..Transaction::default() };
+        assert!(transaction.reopen(status(false)));
+        assert_eq!(transaction.follow(status(true), false), None);
+        assert_eq!(transaction.decide(LARGE, false), Handling::Chunk);
+        transaction.note(&Intent::Other, true);
+        assert_eq!(transaction.decide(LARGE, false), Handling::Pass);
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! One client, from its login to its end.
 
+mod early_commits;
 mod pump;
 mod row_change;
 mod session_bound;
@@ -133,6 +134,7 @@ pub(super) async fn serve(wire: Wire, shared: EndpointState) -> io::Result<()> {
     let ended = client.serve_commands().await;
     client.wire.close().await;
     client.backend.lock().await.wire.close().await;
+    client.end_transaction(End::RolledBack).await;
     if client.is_fenced {
         client.fence(Vec::new()).await;
     }
@@ -296,7 +298,9 @@ impl Client {
         let has_file = parts.iter().any(|(part, _)| asks_for_file(part.text));
         let is_recorded = !has_file && parts.iter().any(|(_, asked)| self.is_recorded(asked));
         // The status after the last statement does not show where a transaction has ended before it.
-        let hides_an_end = !has_file && parts.len() > 1 && parts.iter().any(|(_, asked)| asked.ends_transaction());
+        let hides_an_end = !has_file
+            && parts.len() > 1
+            && (!self.transaction.early_commits.is_empty() || parts.iter().any(|(_, asked)| asked.ends_transaction()));
         if let [(part, asked)] = &parts[..] {
             if has_file && !suspect {
                 return self.load_file(message, part.text, asked).await;
@@ -377,7 +381,7 @@ impl Client {
         if let Intent::Bulk(tables) = &asked {
             return self.run_bulk_change(part, tables, &command, number).await;
         }
-        let may_repeat = self.handling(part, false).await == Handling::Repeat;
+        let may_repeat = self.handling(part.is_utf8(), false).await == Handling::Repeat;
         if may_repeat && asked == Intent::Call && replaced.is_none() {
             let reply = self.run_change(part.text, true, number).await?;
             self.track_session_effects(part.text, &asked);
@@ -435,6 +439,8 @@ impl Client {
         let change = Change {
             of_rows: true,
             writes: Vec::new(),
+            settles: Vec::new(),
+            expects_rollback: true,
             sql,
             needs_own_session: None,
             dialect: self.dialect,
@@ -591,6 +597,8 @@ impl Client {
         let change = Change {
             of_rows,
             writes,
+            settles: if of_rows { Vec::new() } else { self.transaction.early_commits.clone() },
+            expects_rollback: !self.backend.lock().await.status().autocommit,
             sql,
             needs_own_session,
             dialect: self.dialect,
@@ -636,6 +644,8 @@ impl Client {
         answer.add_status(backend.state());
         drop(backend);
         if has_committed {
+            // The engine has settled them.
+            self.transaction.early_commits.clear();
             self.end_transaction(End::Committed).await;
         }
         Ok(answer)
@@ -743,6 +753,7 @@ impl Client {
         let status = self.backend.lock().await.status();
         let ended = self.transaction.close(status);
         self.record_writes(ended.writes, end).await;
+        self.end_early_commits(ended.early_commits, end).await;
     }
 
     /// Relays a statement whose answer is not read here.

@@ -12,8 +12,8 @@ use crate::plan::MAX_ROWS_PER_TRANSACTION;
 
 impl Client {
     /// How a row change runs if it comes now.
-    pub(super) async fn handling(&self, part: &Part<'_>, is_large: bool) -> Handling {
-        let change = RowChange { needs_own_session: self.locks.is_some() || !part.is_utf8(), is_large };
+    pub(super) async fn handling(&self, is_utf8: bool, is_large: bool) -> Handling {
+        let change = RowChange { needs_own_session: self.locks.is_some() || !is_utf8, is_large };
         self.transaction.decide(change, self.backend.lock().await.status().autocommit)
     }
 
@@ -30,9 +30,9 @@ impl Client {
             && part.is_utf8()
             && self.expected_rows(part.text).await? > MAX_ROWS_PER_TRANSACTION
             && self.is_for_any_session(part.text, tables).await?;
-        let handling = self.handling(part, is_large).await;
+        let handling = self.handling(part.is_utf8(), is_large).await;
         if handling == Handling::Chunk {
-            return self.run_change(part.text, true, number).await;
+            return self.run_in_chunks(part.text, number).await;
         }
         self.track_session_effects(part.text, &Intent::Rows);
         let reply = self.backend.lock().await.forward(command, Kind::Results).await?;
@@ -41,6 +41,18 @@ impl Client {
             && self.is_for_any_session(part.text, tables).await?
         {
             return self.run_change(part.text, true, number).await;
+        }
+        Ok(reply)
+    }
+
+    /// Hands a large statement to the engine, which may yet send it in the client's session.
+    async fn run_in_chunks(&mut self, text: &str, number: &mut u8) -> io::Result<Reply> {
+        let mut reply = self.run_change(text, true, number).await?;
+        if self.backend.lock().await.is_in_transaction() {
+            self.transaction.note(&Intent::Rows, false);
+        } else if !reply.has_lost_conflict() {
+            self.hold_early_commits(reply.early_commit.take().map(|early| *early)).await?;
+            reply.add_status(self.backend.lock().await.state());
         }
         Ok(reply)
     }

@@ -12,7 +12,7 @@ use crate::dml::{self, Change, Clauses, SessionUse, Verb};
 use crate::endpoint::backend::Reply;
 use crate::endpoint::classify::Intent;
 use crate::endpoint::replay::{Answer, Doubt, MemoryIndex, Ran, Verdict, Write};
-use crate::endpoint::transaction::End;
+use crate::endpoint::transaction::{End, Handling};
 use crate::endpoint::{Repetition, Request, Waiting, digest};
 use crate::server_error;
 use crate::sql::{self, Dialect, TokenKind, has_secret_keyword};
@@ -47,16 +47,23 @@ pub(super) struct Expected {
     verdict: Verdict,
     /// How many row changes were pending before this one.
     after: usize,
+    /// In a dry run: the real run commits it early, if it is large there.
+    may_commit_early: bool,
 }
 
 impl Client {
     /// Whether the answer to a statement waits until the journal has what it commits.
     pub(super) fn is_recorded(&self, asked: &Intent) -> bool {
         match asked {
-            Intent::Rows | Intent::Bulk(_) => self.writes.count < MAX_RECORDED_WRITES,
-            Intent::Commit => !self.transaction.writes.is_empty(),
+            Intent::Rows | Intent::Bulk(_) => self.looks_at_writes(),
+            Intent::Commit => !(self.transaction.writes.is_empty() && self.transaction.early_commits.is_empty()),
             _ => false,
         }
+    }
+
+    /// Whether row changes are still looked at one by one. None may pass unseen while there are stranded rows.
+    fn looks_at_writes(&self) -> bool {
+        self.writes.count < MAX_RECORDED_WRITES || !self.shared.replay().stranded.is_empty()
     }
 
     /// Notes what a statement reads and writes.
@@ -83,8 +90,7 @@ impl Client {
         asked: &Intent,
         values: &[u8],
     ) -> io::Result<Option<Expected>> {
-        let Some(inner) = self.row_change_in(text, asked).await?.filter(|_| self.writes.count < MAX_RECORDED_WRITES)
-        else {
+        let Some(inner) = self.row_change_in(text, asked).await?.filter(|_| self.looks_at_writes()) else {
             return Ok(None);
         };
         let change = dml::change(&inner, self.dialect);
@@ -115,7 +121,11 @@ impl Client {
             sql: (values.is_empty() && change.is_some() && inner == text).then(|| text.to_owned()),
             ..Write::default()
         };
-        Ok(Some(Expected { write, text: inner, verdict, after: self.transaction.writes.len() }))
+        let may_commit_early = self.shared.throwaway.is_some()
+            && matches!(asked, Intent::Bulk(_))
+            && !self.backend.lock().await.autocommits()
+            && self.handling(true, true).await == Handling::Chunk;
+        Ok(Some(Expected { write, text: inner, verdict, after: self.transaction.writes.len(), may_commit_early }))
     }
 
     /// The row change or CALL that a statement is, or that it executes.
@@ -145,12 +155,16 @@ impl Client {
                 let _ = self.shared.requests.send(Request::Repeats(repetition, answer));
                 match answered.await.map_err(io::Error::other)? {
                     Ok(Answer::PassOver) => place,
-                    Ok(Answer::RunAgain) => return Ok(None),
+                    Ok(Answer::RunAgain) => {
+                        self.end_early_commits(Vec::from_iter(self.take_stranded_by(text)), End::Committed).await;
+                        return self.reply_if_stranded(text, write).await;
+                    }
                     Err(refusal) => return Ok(Some(refusal)),
                 }
             }
-            Verdict::New | Verdict::DoneIfRefused(_) => return Ok(None),
+            Verdict::New | Verdict::DoneIfRefused(_) => return self.reply_if_stranded(text, write).await,
         };
+        self.hold_early_commits(self.take_stranded_by(text)).await?;
         self.answer_again(write, place).await.map(Some)
     }
 
@@ -169,7 +183,7 @@ impl Client {
 
     /// Notes how a row change has ended. Returns the answer for the client.
     pub(super) async fn note_write_outcome(&mut self, expected: Option<Expected>, reply: Reply) -> io::Result<Reply> {
-        let Some(Expected { write, verdict, after, .. }) = expected else { return Ok(reply) };
+        let Some(Expected { write, text, verdict, after, may_commit_early }) = expected else { return Ok(reply) };
         let reply = match write.sql.as_ref().filter(|_| self.shared.throwaway.is_some() && !self.writes.by_engine) {
             Some(sql) => self.backend.lock().await.retry_if_parent_missing(sql, reply).await?,
             None => reply,
@@ -190,19 +204,31 @@ impl Client {
                     Some(counts) => (counts, write.doubt),
                     None => ((0, 0), Some(Doubt::NeedsResult)),
                 };
+                let write = Write { rows, id, doubt, ..write };
                 // A backfill is a run of its own, and so has its record.
-                self.transaction.writes.extend((!reply.has_run_record).then_some(Write { rows, id, doubt, ..write }));
+                if reply.has_run_record {
+                    return Ok(reply);
+                }
+                if may_commit_early {
+                    // It counts also if the client rolls back.
+                    let write = Write { sql: Some(text), ..write };
+                    self.tell_engine(|waiting| Request::MayCommitEarly(write, waiting)).await;
+                } else {
+                    self.transaction.writes.push(write);
+                }
             }
         }
         Ok(reply)
     }
 
     async fn answer_again(&mut self, write: &Write, place: MemoryIndex) -> io::Result<Reply> {
-        let Write { rows, id, .. } = {
-            let mut replay = self.shared.replay();
-            replay.skipped_writes += 1;
-            replay.skip_as_continuation(&write.database, place).unwrap_or_default()
-        };
+        let earlier = self.shared.replay().skip_as_continuation(&write.database, place).unwrap_or_default();
+        self.reply_as_skipped(earlier.rows, earlier.id).await
+    }
+
+    /// The OK for a row change that is not run, with the row count and insert id that it has had.
+    pub(super) async fn reply_as_skipped(&self, rows: u64, id: u64) -> io::Result<Reply> {
+        self.shared.replay().skipped_writes += 1;
         let mut backend = self.backend.lock().await;
         if id > 0 {
             backend.ask(&format!("SET SESSION last_insert_id = {id}")).await?;
@@ -235,7 +261,7 @@ impl Client {
     }
 
     /// Sends a request for the journal, and waits a moment for it to be written.
-    async fn tell_engine(&self, request: impl FnOnce(Waiting) -> Request) {
+    pub(super) async fn tell_engine(&self, request: impl FnOnce(Waiting) -> Request) {
         let (waiting, recorded) = oneshot::channel();
         let _ = self.shared.requests.send(request(Waiting { _client: waiting }));
         let _ = timeout(RECORDED_WITHIN, recorded).await;

@@ -29,12 +29,14 @@
 //! the old key back, and the next start drops it again. It only warns if the tool has recorded the drop as done, or the old key
 //! no longer fits the rows.
 
+mod early_commit;
 mod memory;
 #[cfg(test)]
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+pub(crate) use early_commit::{EarlyCommit, Target};
 pub(crate) use memory::{Completed, Memory};
 pub(crate) use memory::{Doubt, Stop, Write};
 use sha2::{Digest, Sha256};
@@ -211,6 +213,8 @@ pub(crate) struct Replay {
     pub(crate) adopted: Vec<(String, String)>,
     /// How many row changes were not run again.
     pub(crate) skipped_writes: usize,
+    /// The early commits whose transactions were rolled back, in this start or an earlier one.
+    pub(crate) stranded: Vec<EarlyCommit>,
 }
 
 impl Replay {

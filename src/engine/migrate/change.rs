@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::early_commit::needs_chunks;
 use super::question::{Question, statement_id};
 use super::record::Entry;
 use super::refusal::{self, ClientError, ErrorSource, RefusalKind};
@@ -86,6 +87,7 @@ impl Migration<'_> {
             Err(refused) => return Ok(refused),
         };
         self.record_writes(change.writes.clone(), endpoint).await;
+        self.settle(&change.settles).await;
         if let Some(command) = &mut self.command {
             command.databases.insert(session.default_database().to_owned());
         }
@@ -302,6 +304,7 @@ impl Migration<'_> {
         let only_rows = planned.plan.passes.iter().all(|pass| pass.method == Method::Rows);
         if planned.plan.passes.is_empty()
             || !only_rows
+            || change.expects_rollback && !planned.plan.statements.iter().any(needs_chunks)
             || planned.plan.refused().next().is_some()
             || planner::failure(&planned.findings).is_some()
             || account.check_privileges(&planned.plan).is_err()
@@ -310,14 +313,25 @@ impl Migration<'_> {
             return Ok(change.backend.lock().await.ask(sql).await.map_err(broken_session_failure)?);
         }
         self.warn(&planned.plan, &planned.findings, sink);
+        let early = match change.expects_rollback {
+            true => Some(self.begin_early_commit(change, session.default_database(), sink).await),
+            false => None,
+        };
         let request = ToolRequest { values: Some(values.script), ..ToolRequest::default() };
         let left = request.rows_left.clone();
-        let reply = self.run(planned.plan, change, endpoint, request, sink, signals).await?.marked_recorded();
-        let Some(left) = left.take().filter(|_| reply.error.is_none()) else { return Ok(reply) };
+        let ran = self.run(planned.plan, change, endpoint, request, sink, signals).await;
+        let left = left.take().filter(|_| ran.as_ref().is_ok_and(|reply| reply.error.is_none()));
+        let early = match early {
+            Some(early) => self.finish_early_commit(early, left.as_ref().map(|left| left.changed)).await,
+            None => None,
+        };
+        let Some(left) = left else { return Ok(ran?.marked_recorded()) };
         let mut backend = change.backend.lock().await;
         backend.ask(&left.values.script).await.map_err(broken_session_failure)?;
         let id = if left.values.last_id == values.last_id { 0 } else { left.values.last_id };
-        Ok(backend.row_change_reply(left.changed, left.matched, id).marked_recorded())
+        let mut reply = backend.row_change_reply(left.changed, left.matched, id).marked_recorded();
+        reply.early_commit = early.map(Box::new);
+        Ok(reply)
     }
 
     /// Runs a CALL in the client's session. If it only changes rows, and not too many, it is retried on conflicts with clients.

@@ -1,11 +1,13 @@
 //! Asks the user whether to skip or rerun a statement that an earlier attempt has sent, when the journal cannot decide that.
+//! The same two answers serve for a statement that would change stranded rows again.
 
 use super::Migration;
+use super::early_commit::describe_stranded;
 use super::question::{Question, Terms};
 use super::record::Entry;
 use super::refusal::{self, ClientError};
 use crate::endpoint::replay::{Answer, Doubt};
-use crate::endpoint::{Endpoint, Repetition};
+use crate::endpoint::{Endpoint, Overwrite, Repetition};
 use crate::engine::Signals;
 use crate::engine::runtime::reporter::Listener;
 use crate::report::run::one_line;
@@ -56,6 +58,16 @@ pub(super) fn question(repetition: &Repetition, endpoint: &Endpoint) -> Question
     }
 }
 
+/// The question whether to run a statement on stranded rows. Yes runs it.
+pub(super) fn overwrite_question(Overwrite { sql, stranded }: &Overwrite) -> Question {
+    let why = "They were committed in chunks, in a transaction that the tool did not commit. This statement would change those rows again.";
+    Question {
+        id: stranded.id.clone(),
+        statement: one_line(&without_secrets(sql)),
+        conditions: vec![(RUN_AGAIN.to_owned(), format!("{} {why}", describe_stranded(stranded)))],
+    }
+}
+
 impl Terms {
     /// The answer that `--accept` gives to the question about a repetition.
     pub(super) fn answer_to(&self, question: &Question) -> Option<Answer> {
@@ -77,19 +89,46 @@ impl Migration<'_> {
         signals: &mut Signals,
     ) -> Result<Answer, ClientError> {
         let (Repetition { database, place, doubt, .. }, question) = (repetition, question(repetition, endpoint));
-        let answer = match self.terms.answer_to(&question) {
-            None => self.is_accepted(&question, sink, signals).await.then_some(Answer::RunAgain),
-            given => given,
-        };
-        if let Some(answer) = answer {
+        if let Some(answer) = self.ask_skip_or_run(&question, sink, signals).await {
             endpoint.replay().apply_answer(database, *place, *doubt, answer);
             return Ok(answer);
         }
-        self.record(Entry { refused: true, ..Entry::default() }).await;
         let likely = endpoint.replay().likely_answer(database, *place, *doubt);
         let accept = |code: &str| format!("{code}@{}", question.id);
         let next = likely.map(|answer| accept(if answer == Answer::RunAgain { RUN_AGAIN } else { SKIP_CODE }));
         let next = next.map(|answer| self.terms.command_line_accepting(&[answer], &endpoint.seen()));
-        Err(refusal::in_doubt_error(&question, [accept(RUN_AGAIN), accept(SKIP_CODE)], next))
+        let why = "This statement may have run already";
+        Err(refusal::in_doubt_error(why, &question, [accept(RUN_AGAIN), accept(SKIP_CODE)], next))
+    }
+
+    /// Decides whether a statement runs on stranded rows, or is skipped. Neither answer is likely, so no next command gives one.
+    pub(super) async fn decide_overwrite(
+        &mut self,
+        overwrite: &Overwrite,
+        sink: &mut dyn Listener,
+        signals: &mut Signals,
+    ) -> Result<Answer, ClientError> {
+        let question = overwrite_question(overwrite);
+        self.ask_skip_or_run(&question, sink, signals).await.ok_or_else(|| {
+            let answers = [RUN_AGAIN, SKIP_CODE].map(|code| format!("{code}@{}", question.id));
+            refusal::in_doubt_error("This statement may change rows twice", &question, answers, None)
+        })
+    }
+
+    /// The answer of `--accept`, or of a person. Without one, the refusal is journalled.
+    async fn ask_skip_or_run(
+        &mut self,
+        question: &Question,
+        sink: &mut dyn Listener,
+        signals: &mut Signals,
+    ) -> Option<Answer> {
+        let answer = match self.terms.answer_to(question) {
+            None => self.is_accepted(question, sink, signals).await.then_some(Answer::RunAgain),
+            given => given,
+        };
+        if answer.is_none() {
+            self.record(Entry { refused: true, ..Entry::default() }).await;
+        }
+        answer
     }
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::change::read_session_and_commit;
 use super::doubt;
+use super::early_commit::{NO_ROLLBACK, needs_chunks};
 use super::history::{CommandLine, History};
 use super::question::{Question, Terms, statement_id};
 use super::resent::Resent;
@@ -33,6 +34,8 @@ struct Sent {
     id: Option<String>,
     /// For a schema change: how many rows the tool had written to each table by then.
     written: BTreeMap<String, u64>,
+    /// For a row change: if it runs in chunks, they commit inside the tool's transaction.
+    may_commit_early: bool,
 }
 
 /// A dry run under way.
@@ -112,6 +115,7 @@ impl<'a> DryRun<'a> {
         if !self.terms.forgets {
             let history = History::read(self.connector, self.settings, command_line, "").await?;
             endpoint.replay().load(history.memories);
+            endpoint.replay().stranded = history.stranded;
         }
         Ok(())
     }
@@ -124,14 +128,29 @@ impl<'a> DryRun<'a> {
                 self.server.show_only(self.connector, endpoint.node(), databases).await
             }
             Request::Wrote(writes, _client) => {
-                self.note_writes(&writes);
+                self.note_writes(&writes, false);
+                Ok(())
+            }
+            Request::MayCommitEarly(write, _client) => {
+                self.note_writes(&[write], true);
+                Ok(())
+            }
+            Request::Overwrites(overwrite, client) => {
+                // Without an answer it runs, so that the forecast has it.
+                let answer = self.given_answer(doubt::overwrite_question(&overwrite)).unwrap_or(Answer::RunAgain);
+                let _ = client.send(Ok(answer));
                 Ok(())
             }
             Request::Repeats(repetition, client) => {
                 let _ = client.send(Ok(self.decide_skip_or_rerun(&repetition, endpoint)));
                 Ok(())
             }
-            Request::Commits(..) | Request::Failed(..) | Request::Lock(..) | Request::Inspect(_) => Ok(()),
+            Request::Commits(..)
+            | Request::Failed(..)
+            | Request::Lock(..)
+            | Request::Inspect(_)
+            | Request::Settled(..)
+            | Request::Stranded(..) => Ok(()),
             Request::Change(change) => self.change(&change, endpoint).await.map(|reply| change.answer(reply)),
         };
         self.failure = self.failure.take().or(served.err());
@@ -139,15 +158,19 @@ impl<'a> DryRun<'a> {
 
     /// Decides by `--accept` whether a repeated statement is rerun. Without an answer it is skipped, and the question is reported.
     fn decide_skip_or_rerun(&mut self, repetition: &Repetition, endpoint: &Endpoint) -> Answer {
-        let question = doubt::question(repetition, endpoint);
-        let given = self.terms.answer_to(&question);
-        self.doubts.extend(given.is_none().then_some(question));
-        let answer = given.unwrap_or(Answer::PassOver);
+        let answer = self.given_answer(doubt::question(repetition, endpoint)).unwrap_or(Answer::PassOver);
         endpoint.replay().apply_answer(&repetition.database, repetition.place, repetition.doubt, answer);
         answer
     }
 
-    fn note_writes(&mut self, writes: &[Write]) {
+    /// The answer that `--accept` gives. Without one, the question is reported.
+    fn given_answer(&mut self, question: Question) -> Option<Answer> {
+        let given = self.terms.answer_to(&question);
+        self.doubts.extend(given.is_none().then_some(question));
+        given
+    }
+
+    fn note_writes(&mut self, writes: &[Write], may_commit_early: bool) {
         for write in writes {
             write.tables.iter().for_each(|table| *self.written.entry(table.clone()).or_default() += write.rows);
             let alike = self.alike.entry(write.tables.clone()).or_default();
@@ -161,7 +184,7 @@ impl<'a> DryRun<'a> {
             };
             let mut session = self.sent.last().map(|last| last.session.clone()).unwrap_or_default();
             session.database = Some(write.database.clone()).filter(|name| !name.is_empty());
-            self.sent.push(Sent { sql, session, id: None, written: BTreeMap::new() });
+            self.sent.push(Sent { sql, session, id: None, written: BTreeMap::new(), may_commit_early });
         }
     }
 
@@ -170,7 +193,7 @@ impl<'a> DryRun<'a> {
             Ok(session) => session,
             Err(refused) => return Ok(refused),
         };
-        self.note_writes(&change.writes);
+        self.note_writes(&change.writes, false);
         let (sql, home) = (change.sql.as_str(), session.default_database());
         // Look up only DDL among the statements of earlier attempts: the endpoint has already done so for row changes.
         let resent = (!change.of_rows).then(|| Resent::of(home, sql, change.dialect, endpoint));
@@ -198,7 +221,8 @@ impl<'a> DryRun<'a> {
             resent.note_run(false);
         }
         let id = (!change.of_rows).then(|| statement_id(home, sql, change.dialect));
-        self.sent.push(Sent { sql: sql.to_owned(), session, id, written: self.written.clone() });
+        let may_commit_early = change.of_rows && change.expects_rollback;
+        self.sent.push(Sent { sql: sql.to_owned(), session, id, written: self.written.clone(), may_commit_early });
         self.alike.clear();
         Ok(reply.marked_recorded())
     }
@@ -267,7 +291,10 @@ impl Forecast {
             let is_large = |one: &&PlannedStatement| one.rows().is_some_and(|rows| rows.large);
             let deletes = statements.iter().find_map(|one| one.deletes.as_ref());
             if deletes.is_some() || statements.iter().any(is_large) {
-                let note = deletes.map(|deletion| format!("\n{:21}{deletion}", "")).unwrap_or_default();
+                let commits_early = sent.may_commit_early && statements.iter().copied().any(needs_chunks);
+                let notes =
+                    deletes.map(ToString::to_string).into_iter().chain(commits_early.then(|| NO_ROLLBACK.to_owned()));
+                let note: String = notes.map(|note| format!("\n{:21}{note}", "")).collect();
                 self.lines.push(format!("{:<11} {:>7}  {shown}{note}", Method::Rows.name(), seconds(time)));
             } else {
                 self.small_row_changes += 1;

@@ -7,7 +7,7 @@ use super::still_applied::{are_still_applied, tables_created_after};
 use crate::cluster::Connector;
 use crate::cluster::journal::Journal;
 use crate::config::Settings;
-use crate::endpoint::replay::{Doubt, Memory};
+use crate::endpoint::replay::{Doubt, EarlyCommit, Memory};
 use crate::failure::Failure;
 use crate::plan::Plan;
 
@@ -34,6 +34,8 @@ pub(super) struct History {
     pub(super) plans: Vec<Plan>,
     /// The databases whose definitions somebody has changed since the last attempt with the same command line.
     pub(super) changed: Vec<String>,
+    /// The early commits that unfinished commands have left unsettled, whatever their command lines.
+    pub(super) stranded: Vec<EarlyCommit>,
 }
 
 impl History {
@@ -51,7 +53,7 @@ impl History {
             Unfinished::default()
         };
         journal.close().await;
-        let mut history = Self::default();
+        let mut history = Self { stranded: found.stranded(), ..Self::default() };
         for ((database, command), places) in found.open {
             let starts: Vec<&Start> = places.iter().rev().map(|place| &found.starts[*place]).collect();
             let Some(last) = starts.last() else { continue };
@@ -108,6 +110,18 @@ struct Unfinished {
 }
 
 impl Unfinished {
+    fn stranded(&self) -> Vec<EarlyCommit> {
+        let mut by_id = BTreeMap::new();
+        for ((database, _), places) in &self.open {
+            let all = places.iter().flat_map(|place| self.starts[*place].early_commits());
+            by_id.extend(all.filter(|early| early.target.database == *database).map(|early| (&early.id, early)));
+        }
+        for id in self.starts.iter().flat_map(|start| &start.entries).flat_map(|entry| &entry.settled) {
+            by_id.remove(id);
+        }
+        by_id.into_values().map(|early| EarlyCommit { is_inherited: true, ..early.clone() }).collect()
+    }
+
     /// Reads the journal newest first, so that a success or `--forget` is seen before the attempts that it makes obsolete.
     async fn read(journal: &mut Journal, own: &CommandLine, own_run: &str) -> Result<Self, Failure> {
         let mut found = Self::default();

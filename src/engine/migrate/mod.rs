@@ -13,6 +13,7 @@
 //! - A change of over 50,000 rows becomes a backfill, unless the tool has begun a transaction. Then it runs whole, and stalls the
 //!   cluster at commit. A backfill sees the tool's user variables, and answers with the server's row count and insert id. It is
 //!   not used where a trigger asks for `USER()`.
+//! - Under `autocommit = 0` such a backfill cannot be rolled back. `early_commit.rs` says so, and reports the rows that stay.
 //! - If a smaller one fails with 1213 and is the whole transaction, it is run as a backfill too. In any other transaction the tool
 //!   gets the error. `endpoint/transaction.rs` decides both.
 //! - Outside of a transaction, `EXECUTE` of a row change and `CALL` of a procedure that only changes rows are tried again after
@@ -45,6 +46,7 @@ mod bypass;
 mod change;
 mod doubt;
 mod dry_run;
+mod early_commit;
 mod history;
 mod locks;
 mod primary_key;
@@ -63,6 +65,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde_json::json;
+use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, sleep_until};
 
 pub use answer::{Asking, OpenQuestion};
@@ -87,7 +90,7 @@ use super::{Signals, Way, now};
 use crate::cluster::journal::{ENCLOSING_RUN_FIELD, NewRun, RunRow};
 use crate::cluster::{ClusterError, Connector};
 use crate::config::{Address, Node, Settings};
-use crate::endpoint::replay::Stop;
+use crate::endpoint::replay::{Answer, EarlyCommit, Stop};
 use crate::endpoint::{Endpoint, Reply, Request, Write};
 use crate::event::Event;
 use crate::failure::{ExitCode, Failure};
@@ -129,6 +132,8 @@ pub struct Migration<'a> {
     halted: Option<String>,
     /// The warnings that were reported under this lease. The plans of many statements repeat the same.
     warned: BTreeSet<String>,
+    /// The early commits whose transactions the tool has not committed, so far.
+    unsettled: Vec<EarlyCommit>,
 }
 
 /// The run that holds the lease: one tool command, or one burst of changes in a service.
@@ -168,6 +173,8 @@ pub struct Ended {
     pub refusal: Option<Failure>,
     /// The nodes are not known to agree, whatever the command's exit code.
     pub unverified: Option<Failure>,
+    /// Rows stay changed that the tool has not committed, so the command has failed whatever its exit code.
+    pub stranded: Option<Failure>,
     /// Other notes for the user, one sentence each.
     pub notes: Vec<String>,
 }
@@ -232,6 +239,7 @@ impl<'a> Migration<'a> {
             refusal,
             halted,
             warned: BTreeSet::new(),
+            unsettled: Vec::new(),
         }
     }
 
@@ -331,6 +339,7 @@ impl<'a> Migration<'a> {
         let run = self.command.as_ref().map_or("", |command| command.writer.run());
         let history = History::read(self.connector, self.settings, &self.identity(), run).await?;
         endpoint.replay().load(history.memories);
+        endpoint.replay().stranded = history.stranded;
         (self.earlier, self.changed) = (history.plans, history.changed);
         self.record_changed().await;
         Ok(())
@@ -378,9 +387,24 @@ impl<'a> Migration<'a> {
             }
             Request::Repeats(repetition, client) => {
                 let answer = self.decide_skip_or_rerun(&repetition, endpoint, sink, signals).await;
-                let _ = client.send(answer.map_err(|error| self.refuse(error, sink)));
-                let refusal = if self.is_service() { self.refusal.take() } else { None };
-                return refusal.map(|refusal| Ended { refusal: Some(refusal.failure), ..Ended::default() });
+                return self.send_answer(answer, client, sink);
+            }
+            Request::Overwrites(overwrite, client) => {
+                let answer = self.decide_overwrite(&overwrite, sink, signals).await;
+                return self.send_answer(answer, client, sink);
+            }
+            Request::Settled(early_commits, _client) => {
+                self.settle_under_lease(&early_commits, sink, signals).await;
+                return None;
+            }
+            Request::Stranded(early_commits, _client) => {
+                early_commits.into_iter().for_each(|early| self.note_unsettled(early));
+                // A command may still try again and commit, so its rows are reported at its end.
+                return if self.is_service() {
+                    Some(self.end_failed_burst(endpoint, sink, signals).await)
+                } else {
+                    None
+                };
             }
             Request::Wrote(writes, _client) => {
                 self.record_writes(writes, endpoint).await;
@@ -396,7 +420,7 @@ impl<'a> Migration<'a> {
                 change.answer(inspected.map_or_else(|failure| self.refuse(failure.into(), sink), |()| Reply::done()));
                 return None;
             }
-            Request::Copy(..) => return None,
+            Request::Copy(..) | Request::MayCommitEarly(..) => return None,
         };
         if self.command.is_none()
             && let Err(failure) = self.begin(Duration::ZERO, sink, signals).await
@@ -410,11 +434,28 @@ impl<'a> Migration<'a> {
         // Journal the refusal before replying: a service's client may restart at once, and must find the record.
         let mut ended = None;
         if self.is_service() && self.refusal.is_some() {
-            let mut stretch = self.release(1, endpoint, sink, signals).await;
-            stretch.notes.extend(self.recall(endpoint).await.err().map(|failure| failure.message));
-            ended = Some(stretch);
+            ended = Some(self.end_failed_burst(endpoint, sink, signals).await);
         }
         change.answer(reply);
+        ended
+    }
+
+    /// Gives a client the answer to a skip-or-run question, or its refusal. Returns that too, if a service must report it now.
+    fn send_answer(
+        &mut self,
+        answer: Result<Answer, ClientError>,
+        client: oneshot::Sender<Result<Answer, Reply>>,
+        sink: &mut dyn Listener,
+    ) -> Option<Ended> {
+        let _ = client.send(answer.map_err(|error| self.refuse(error, sink)));
+        let refusal = if self.is_service() { self.refusal.take() } else { None };
+        refusal.map(|refusal| Ended { refusal: Some(refusal.failure), ..Ended::default() })
+    }
+
+    /// Ends a service's run as failed, so that its client's next attempt finds what this one has completed.
+    async fn end_failed_burst(&mut self, endpoint: &Endpoint, sink: &mut dyn Listener, signals: &mut Signals) -> Ended {
+        let mut ended = self.release(1, endpoint, sink, signals).await;
+        ended.notes.extend(self.recall(endpoint).await.err().map(|failure| failure.message));
         ended
     }
 
@@ -429,9 +470,10 @@ impl<'a> Migration<'a> {
         }
     }
 
-    /// Resolves when a service has held the lease for `LINGER` without a change.
+    /// Resolves when a service has held the lease for `LINGER` without a change. It keeps the lease for an open early commit.
     pub fn is_idle(&self) -> impl Future<Output = ()> + use<> {
-        let since = self.command.as_ref().filter(|_| self.is_service()).map(|command| command.last_change.1);
+        let may_release = self.is_service() && self.unsettled.is_empty();
+        let since = self.command.as_ref().filter(|_| may_release).map(|command| command.last_change.1);
         async move {
             match since {
                 Some(since) => sleep_until(since + LINGER).await,
@@ -462,7 +504,13 @@ impl<'a> Migration<'a> {
         // A failure is kept in `unverified`.
         let _ = self.verify_shortcuts(sink).await;
         let refusal = self.refusal.take().filter(|_| exit_code != 0).map(|error| self.with_advice(error, endpoint));
-        let mut ended = Ended { refusal, unverified: self.unverified.take(), notes: Vec::new() };
+        let stranded = self.take_stranded();
+        let mut ended = Ended { refusal, unverified: self.unverified.take(), stranded, notes: Vec::new() };
+        // Only a failed command is remembered.
+        let exit_code = match &ended.stranded {
+            Some(failure) if exit_code == 0 => failure.code.number().into(),
+            _ => exit_code,
+        };
         if ended.refusal.is_some() {
             ended.notes = self.restore_keys(endpoint, sink, signals).await;
         }
@@ -478,6 +526,7 @@ impl<'a> Migration<'a> {
         let Some(command) = &mut self.command else { return ended };
         command.databases.extend(progressed.iter().cloned());
         let mut summary = Summary {
+            text: ended.stranded.as_ref().map(|failure| failure.message.clone()).unwrap_or_default(),
             progressed: Some(progressed),
             goes_on: is_service && endpoint.sessions().contains(&command.last_change.0.into()),
             ..Summary::default()
@@ -528,7 +577,8 @@ impl<'a> Migration<'a> {
         let halted = self.halted.take();
         let outcome = if halted.is_some() { "resumable".to_owned() } else { state.to_string() };
         progress.lacks_node = node_problems.is_some();
-        let text = text.into_iter().chain(halted).chain(node_problems).collect::<Vec<_>>().join(" ");
+        let stranded = Some(summary.text.clone()).filter(|text| !text.is_empty());
+        let text = stranded.into_iter().chain(text).chain(halted).chain(node_problems).collect::<Vec<_>>().join(" ");
         progress.finish(&outcome, u8::try_from(exit_code).unwrap_or(u8::MAX), &text);
         send(&self.settings.notify, &message(News::Finished, &progress, &text));
         let summary =

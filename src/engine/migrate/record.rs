@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::still_applied::Left;
 use crate::cluster::journal::{Journal, RunRow};
 use crate::ddl::ast::Kind;
-use crate::endpoint::replay::{Completed, Doubt, Memory, Stop};
+use crate::endpoint::replay::{Completed, Doubt, EarlyCommit, Memory, Stop};
 use crate::endpoint::{Write, digest};
 use crate::failure::Failure;
 use crate::plan::Plan;
@@ -38,6 +38,12 @@ pub(super) struct Entry {
     /// The writes that the tool is about to commit. If the process is killed before the next entry, their outcome is in doubt.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) commits: Vec<Write>,
+    /// A statement that is about to commit in chunks inside the tool's transaction. A later entry with the same id has its rows.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) early_commit: Option<EarlyCommit>,
+    /// The ids of early commits, of this attempt or an earlier one, that need no more care.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) settled: Vec<String>,
     /// A schema change that is about to be sent without a run of its own. It has run, unless the next entry says otherwise.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) sends: Option<Plan>,
@@ -134,8 +140,13 @@ impl Start {
         self.entries.iter().flat_map(|entry| entry.writes.iter().flatten().chain(&entry.commits))
     }
 
+    pub(super) fn early_commits(&self) -> impl Iterator<Item = &EarlyCommit> {
+        self.entries.iter().flat_map(|entry| &entry.early_commit)
+    }
+
     pub(super) fn databases(&self) -> BTreeSet<String> {
         let written = self.writes().map(|write| &write.database);
+        let written = written.chain(self.early_commits().map(|early| &early.target.database));
         let changed = self.entries.iter().flat_map(|entry| &entry.changed);
         let named = written.chain(changed).chain(self.summary.databases.iter().flatten()).map(String::as_str);
         self.plans.iter().map(default_database).chain(named).map(ToOwned::to_owned).collect()

@@ -199,12 +199,12 @@ pub(super) fn unanswered_error(question: &Question, retry: String, sql: &str, da
 
 /// The error for a statement that may have run already. It offers both `--accept` values; `next` retries with the likelier one.
 pub(super) fn in_doubt_error(
+    why: &str,
     question: &Question,
     [run_again, pass_over]: [String; 2],
     next: Option<String>,
 ) -> ClientError {
-    let failure =
-        Failure::refused(format!("This statement may have run already, and was not run: `{}`.", question.statement));
+    let failure = Failure::refused(format!("{why}, and was not run: `{}`.", question.statement));
     let failure = question.conditions.iter().map(|(_, text)| text.clone()).fold(failure, Failure::hint);
     let failure =
         failure.hint(format!("Start the tool again with `--accept {pass_over}`, or with `--accept {run_again}`."));

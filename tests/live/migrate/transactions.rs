@@ -4,24 +4,38 @@ use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, Command, Stdio};
 
 use galera_schema::sandbox::{Error, Node, Sandbox};
+use mysql_async::consts::StatusFlags;
 use mysql_async::prelude::Queryable;
-use mysql_async::{Conn, OptsBuilder};
+use mysql_async::{ChangeUserOpts, Conn, OptsBuilder};
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 
-use super::{config, through};
-use crate::folders::value;
-use crate::support::{Ran, Test, all_caught_up, database, shared, until};
+use super::{config, line_with, ran, script, through};
+use crate::folders::{assert_says, value};
+use crate::support::{Ran, Test, all_caught_up, database, program, shared, until};
 
 pub fn tests() -> Vec<Test> {
     vec![
         test!(Quick, a_conflict_in_a_transaction_reaches_the_tool),
         test!(Quick, only_a_whole_transaction_is_repeated),
         test!(Quick, a_savepoint_begins_a_transaction),
+        test!(Quick, rows_that_a_rollback_leaves_are_named_and_not_changed_twice),
+        test!(Full, every_end_without_a_commit_strands_the_rows),
+        test!(Full, every_kind_of_commit_settles_the_rows),
+        test!(Full, a_second_attempt_changes_the_rows_once),
+        test!(Quick, what_needs_no_chunks_is_rolled_back),
+        test!(Full, a_service_remembers_stranded_rows),
+        test!(Full, the_dry_run_says_what_cannot_be_rolled_back),
     ]
 }
 
 const DEADLOCK: u16 = 1213;
+const NEEDS_ANSWER: u16 = 1845;
 /// Enough rows for a statement on all of them to be chunked.
 const LARGE: u32 = 56_000;
+/// It is chunked because it examines all rows, and quick because it changes few.
+const ADD_ONE: &str = "UPDATE t SET v = v + 1 WHERE id % 20 = 0";
+const STRANDED: &str = "2,800 rows stay changed";
 
 /// One start of `migrate`. Its command prints the endpoint's port, and exits with the code that it reads.
 struct Deploy {
@@ -37,8 +51,7 @@ impl Deploy {
         let mut migrate = migrate.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
         let mut port = String::new();
         BufReader::new(migrate.stdout.as_mut().unwrap()).read_line(&mut port).unwrap();
-        let login = OptsBuilder::from_opts(sandbox.nodes()[0].opts().unwrap());
-        Self { migrate, login: login.tcp_port(port.trim().parse().unwrap()).db_name(Some(database)) }
+        Self { migrate, login: login(sandbox, database, port.trim().parse().unwrap()) }
     }
 
     /// A session of the tool that has sent these statements.
@@ -52,6 +65,10 @@ impl Deploy {
         writeln!(self.migrate.stdin.take().unwrap(), "{code}").unwrap();
         self.migrate.wait_with_output().unwrap().into()
     }
+}
+
+fn login(sandbox: &Sandbox, database: &str, port: u16) -> OptsBuilder {
+    OptsBuilder::from_opts(sandbox.nodes()[0].opts().unwrap()).tcp_port(port).db_name(Some(database))
 }
 
 async fn send(session: &mut Conn, statements: &[&str]) {
@@ -166,5 +183,181 @@ async fn a_savepoint_begins_a_transaction() -> Result<(), Error> {
     deploy.session(&[&["SET AUTOCOMMIT = 0"][..], &nested, &["COMMIT"]].concat()).await;
     deploy.exit(0).expect_code(0);
     assert_eq!(value(&sandbox, "SELECT SUM(v) FROM tx_savepoint.t").await?, "0");
+    Ok(())
+}
+
+/// How often [`ADD_ONE`] has changed its rows.
+async fn added(sandbox: &Sandbox, database: &str) -> Result<String, Error> {
+    value(sandbox, &format!("SELECT GROUP_CONCAT(DISTINCT v) FROM {database}.t WHERE id % 20 = 0")).await
+}
+
+/// Django's `atomic()` around a data migration that raises, and the corrected migration.
+async fn rows_that_a_rollback_leaves_are_named_and_not_changed_twice() -> Result<(), Error> {
+    const CORRECTED: &str = "UPDATE `t` SET `t`.`v` = `v` + 2 WHERE id % 20 = 0";
+    let sandbox = shared().await;
+    tables(&sandbox, "tx_rollback", LARGE).await?;
+    let deploy = Deploy::start(&sandbox, "tx_rollback", &[]);
+    deploy.session(&["SET AUTOCOMMIT = 0", ADD_ONE, "ROLLBACK", "SET AUTOCOMMIT = 1"]).await;
+    let failed = deploy.exit(1).expect_code(1);
+    assert_says(&failed, &["It cannot be rolled back", "2,800 rows stay changed in tx_rollback.t (`v`)."]);
+
+    let deploy = Deploy::start(&sandbox, "tx_rollback", &["--yes"]);
+    let mut tool = deploy.session(&["UPDATE t SET code = 'a' WHERE id = 1", "SET AUTOCOMMIT = 0"]).await;
+    assert_eq!(error_code(tool.query_drop(CORRECTED).await), Some(NEEDS_ANSWER));
+    assert_eq!(error_code(tool.exec_drop("UPDATE t SET v = ? WHERE id = 20", (5,)).await), Some(NEEDS_ANSWER));
+    let asked = deploy.exit(1).expect_code(1);
+    assert_says(&asked, &[STRANDED, "--accept pass-over@"]);
+    assert_eq!(added(&sandbox, "tx_rollback").await?, "1");
+
+    let answer = asked.stderr.split([' ', '`', '\n']).find(|word| word.starts_with("run-again@")).unwrap();
+    let deploy = Deploy::start(&sandbox, "tx_rollback", &["--accept", answer]);
+    deploy.session(&["SET AUTOCOMMIT = 0", CORRECTED, "COMMIT"]).await;
+    deploy.exit(0).expect_code(0);
+    assert_eq!(added(&sandbox, "tx_rollback").await?, "3");
+
+    let deploy = Deploy::start(&sandbox, "tx_rollback", &[]);
+    deploy.session(&["UPDATE t SET v = 0 WHERE id = 20"]).await;
+    deploy.exit(0).expect_code(0);
+    Ok(())
+}
+
+async fn every_end_without_a_commit_strands_the_rows() -> Result<(), Error> {
+    let sandbox = shared().await;
+    tables(&sandbox, "tx_ends", LARGE).await?;
+    for (begin, sql, end) in [
+        ("set autocommit=0", ADD_ONE, "ROLLBACK AND CHAIN"),
+        ("SET @@autocommit = OFF", "INSERT INTO u SELECT * FROM t WHERE id % 20 = 0", "DO 1; ROLLBACK; COMMIT"),
+        ("SET SESSION autocommit = FALSE, @a = 1", ADD_ONE, "reset"),
+        ("SET autocommit = 0", ADD_ONE, "change user"),
+        ("SET autocommit = 0", ADD_ONE, "conflict"),
+        ("SET autocommit = 0", ADD_ONE, "disconnect"),
+        ("SET autocommit = 0", ADD_ONE, "exit"),
+        ("SET autocommit = 0", "DELETE FROM t WHERE id % 20 = 0", "prepared ROLLBACK"),
+    ] {
+        let deploy = Deploy::start(&sandbox, "tx_ends", &["--forget"]);
+        let mut tool = deploy.session(&[begin]).await;
+        tool.exec_drop(sql, ()).await.unwrap();
+        match end {
+            "reset" => assert!(tool.reset().await.unwrap()),
+            "change user" => tool.change_user(ChangeUserOpts::new()).await.unwrap(),
+            "conflict" => {
+                let (_, other) = own_and_other_node(&sandbox, &mut tool).await;
+                send(&mut tool, &["UPDATE t SET code = 'a' WHERE id = 1"]).await;
+                other.execute("UPDATE tx_ends.t SET code = 'b' WHERE id = 1").await?;
+                assert_eq!(error_code(tool.query_drop("COMMIT").await), Some(DEADLOCK));
+            }
+            "disconnect" => std::mem::replace(&mut tool, deploy.session(&[]).await).disconnect().await.unwrap(),
+            "exit" => {}
+            "prepared ROLLBACK" => tool.exec_drop("ROLLBACK", ()).await.unwrap(),
+            sql => send(&mut tool, &[sql]).await,
+        }
+        if end != "exit" {
+            send(&mut tool, &["COMMIT"]).await;
+        }
+        let ended = deploy.exit(0);
+        assert!(ended.code == 7 && ended.stderr.contains(STRANDED), "{end}: {} {}", ended.code, ended.stderr);
+    }
+    Ok(())
+}
+
+async fn every_kind_of_commit_settles_the_rows() -> Result<(), Error> {
+    let sandbox = shared().await;
+    tables(&sandbox, "tx_commits", LARGE).await?;
+    let deploy = Deploy::start(&sandbox, "tx_commits", &[]);
+    let commits = [
+        &["COMMIT"][..],
+        &[ADD_ONE, "COMMIT AND CHAIN"],
+        &["SET AUTOCOMMIT = 1"],
+        &["START TRANSACTION"],
+        &["ALTER TABLE u ADD added INT"],
+        &["LOCK TABLES u READ"],
+    ];
+    for commit in commits {
+        // Liquibase rolls back after each commit.
+        let mut tool = deploy.session(&["SET AUTOCOMMIT = 0", "ROLLBACK", ADD_ONE]).await;
+        let status = tool.last_ok_packet().unwrap().status_flags();
+        assert!(status.contains(StatusFlags::SERVER_STATUS_IN_TRANS), "Connector/J would send no COMMIT");
+        send(&mut tool, &[commit, &["ROLLBACK"]].concat()).await;
+        tool.disconnect().await.unwrap();
+    }
+    let mut tool = deploy.session(&["SET AUTOCOMMIT = 0", ADD_ONE]).await;
+    assert_eq!(error_code(tool.query_drop("ALTER TABLE u DROP added").await), Some(NEEDS_ANSWER));
+    send(&mut tool, &["ROLLBACK"]).await;
+    let said = deploy.exit(1).expect_code(1).stderr;
+    assert!(said.matches(" chunks\n").count() == 8 && !said.contains("rows stay"), "{said}");
+    assert_eq!(added(&sandbox, "tx_commits").await?, "8");
+
+    let deploy = Deploy::start(&sandbox, "tx_commits", &[]);
+    deploy.session(&["UPDATE t SET v = 0 WHERE id = 20"]).await;
+    deploy.exit(0).expect_code(0);
+    Ok(())
+}
+
+async fn a_second_attempt_changes_the_rows_once() -> Result<(), Error> {
+    let sandbox = shared().await;
+    tables(&sandbox, "tx_again", LARGE).await?;
+    let deploy = Deploy::start(&sandbox, "tx_again", &[]);
+    let mut tool = deploy.session(&["SET AUTOCOMMIT = 0", ADD_ONE, "ROLLBACK", ADD_ONE]).await;
+    assert_eq!(tool.affected_rows(), 2_800);
+    send(&mut tool, &["COMMIT"]).await;
+    deploy.exit(0).expect_code(0);
+    assert_eq!(added(&sandbox, "tx_again").await?, "1");
+
+    let mut killed = Deploy::start(&sandbox, "tx_again", &[]);
+    let _open = killed.session(&["SET AUTOCOMMIT = 0", ADD_ONE]).await;
+    killed.migrate.kill().unwrap();
+    killed.exit(0);
+    for (end, code) in [("ROLLBACK", 7), ("COMMIT", 0)] {
+        let deploy = Deploy::start(&sandbox, "tx_again", &[]);
+        let mut tool = deploy.session(&["SET AUTOCOMMIT = 0"]).await;
+        assert_eq!(error_code(tool.query_drop("DELETE FROM t WHERE v = 2").await), Some(NEEDS_ANSWER));
+        send(&mut tool, &[ADD_ONE, end]).await;
+        deploy.exit(0).expect_code(code);
+        assert_eq!(added(&sandbox, "tx_again").await?, "2");
+    }
+    Ok(())
+}
+
+/// The server must look at all rows, but the write set is small.
+async fn what_needs_no_chunks_is_rolled_back() -> Result<(), Error> {
+    let sandbox = shared().await;
+    tables(&sandbox, "tx_few", LARGE).await?;
+    let deploy = Deploy::start(&sandbox, "tx_few", &[]);
+    deploy.session(&["SET AUTOCOMMIT = 0", "UPDATE t SET v = 1 ORDER BY code LIMIT 20", "ROLLBACK"]).await;
+    deploy.exit(0).expect_code(0);
+    assert_eq!(value(&sandbox, "SELECT SUM(v) FROM tx_few.t").await?, "0");
+    Ok(())
+}
+
+async fn a_service_remembers_stranded_rows() -> Result<(), Error> {
+    let sandbox = shared().await;
+    tables(&sandbox, "tx_service", LARGE).await?;
+    let serve = async |statements: &[&str], error: Option<u16>| {
+        let mut service = program();
+        service.arg("--config").arg(config(&sandbox, "1s")).args(["migrate", "--serve"]);
+        let mut service = service.stderr(Stdio::piped()).spawn().unwrap();
+        let port = line_with(&mut service, "Listening on ").split([':', ';']).nth(1).unwrap().parse().unwrap();
+        let mut tool = Conn::new(login(&sandbox, "tx_service", port)).await.unwrap();
+        send(&mut tool, statements).await;
+        assert_eq!(error_code(tool.query_drop("UPDATE t SET v = v + 2 WHERE id = 1").await), error);
+        kill(Pid::from_raw(service.id().cast_signed()), Signal::SIGTERM).unwrap();
+        assert_eq!(service.wait().unwrap().code(), Some(0));
+    };
+    serve(&["SET AUTOCOMMIT = 0", ADD_ONE, "ROLLBACK"], Some(NEEDS_ANSWER)).await;
+    serve(&[], Some(NEEDS_ANSWER)).await;
+    serve(&["SET AUTOCOMMIT = 0", ADD_ONE, "COMMIT"], None).await;
+    serve(&[], None).await;
+    assert_eq!(added(&sandbox, "tx_service").await?, "1");
+    Ok(())
+}
+
+async fn the_dry_run_says_what_cannot_be_rolled_back() -> Result<(), Error> {
+    let sandbox = shared().await;
+    tables(&sandbox, "tx_dry", LARGE).await?;
+    let sql = "UPDATE t SET v = 1; BEGIN; UPDATE t SET v = 2; COMMIT; SET autocommit = 0; UPDATE t SET v = 3; ROLLBACK";
+    let options = ["--dry-run", "--databases", "tx_dry"];
+    let page = ran(through(&config(&sandbox, "1s"), &options, &script(&sandbox, "tx_dry", sql))).expect_code(0).stdout;
+    let (before, after) = page.split_once("v = 3").unwrap_or_else(|| panic!("{page}"));
+    assert!(!before.contains("rolled back") && after.contains("It cannot be rolled back"), "{page}");
     Ok(())
 }

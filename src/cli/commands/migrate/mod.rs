@@ -209,14 +209,15 @@ async fn serve(
     if child.is_some() && code == 0 && !seen.any_client && bypass.is_none() {
         ended.notes.push(NO_CLIENT.to_owned());
     }
-    let unverified = ended.unverified.take();
+    let failure = ended.unverified.take().or(bypass).or_else(|| ended.stranded.take_if(|_| code == 0));
     report(ended);
-    unverified.or(bypass).map_or(Ok(code), Err)
+    failure.map_or(Ok(code), Err)
 }
 
 /// A tool's own error message may have cut the refusal off, or buried it.
 fn report(ended: Ended) {
-    for text in ended.notes.into_iter().chain(ended.refusal.iter().chain(&ended.unverified).map(ToString::to_string)) {
+    let failures = [ended.stranded, ended.refusal, ended.unverified].into_iter().flatten();
+    for text in ended.notes.into_iter().chain(failures.map(|failure| failure.to_string())) {
         output::note(&format!("schema: {}", printable(&text)));
     }
 }
