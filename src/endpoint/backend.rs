@@ -274,6 +274,13 @@ impl Reply {
         }
     }
 
+    /// Sets the number of warnings of an OK. The protocol has room for 65,535.
+    pub(crate) fn set_warnings(&mut self, count: u64) {
+        if let Some(place) = self.status_at.and_then(|at| self.bytes.get_mut(at + 2..at + 4)) {
+            place.copy_from_slice(&u16::try_from(count).unwrap_or(u16::MAX).to_le_bytes());
+        }
+    }
+
     /// Clears a session status flag in the reply.
     pub(super) fn remove_status(&mut self, flag: u16) {
         if let Some(place) = self.status_at.and_then(|at| self.bytes.get_mut(at..at + 2)) {

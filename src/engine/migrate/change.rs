@@ -34,6 +34,7 @@ use crate::reason_code::ReasonCode;
 use crate::report::warnings;
 use crate::run::{Ending, Outcome};
 use crate::sql::without_secrets;
+use crate::text::thousands;
 
 /// The timeout for row checks in the first, quick plan of a statement.
 const QUICK_ROW_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
@@ -328,8 +329,15 @@ impl Migration<'_> {
         let Some(left) = left else { return Ok(ran?.marked_recorded()) };
         let mut backend = change.backend.lock().await;
         backend.ask(&left.values.script).await.map_err(broken_session_failure)?;
+        if let Some(first) = left.first_warning.as_ref().filter(|_| left.warnings > 0) {
+            let text = format!("The statement gave {} warning(s). The first: {first}", thousands(left.warnings));
+            report_without_run(Event::Hint { node: None, text }, sink);
+            // The client's own session then answers SHOW WARNINGS with it.
+            backend.ask(&first.signal_sql()).await.map_err(broken_session_failure)?;
+        }
         let id = if left.values.last_id == values.last_id { 0 } else { left.values.last_id };
         let mut reply = backend.row_change_reply(left.changed, left.matched, id).marked_recorded();
+        reply.set_warnings(left.warnings);
         reply.early_commit = early.map(Box::new);
         Ok(reply)
     }

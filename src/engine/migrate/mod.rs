@@ -11,8 +11,8 @@
 //!
 //! - Reads, row changes, transactions, temporary tables and `LOAD DATA LOCAL` pass unchanged.
 //! - A change of over 50,000 rows becomes a backfill, unless the tool has begun a transaction. Then it runs whole, and stalls the
-//!   cluster at commit. A backfill sees the tool's user variables, and answers with the server's row count and insert id. It is
-//!   not used where a trigger asks for `USER()`.
+//!   cluster at commit. A backfill sees the tool's user variables, and answers with the server's row count, insert id, number
+//!   of warnings and first warning. It is not used where a trigger asks for `USER()`.
 //! - Under `autocommit = 0` such a backfill cannot be rolled back. `early_commit.rs` says so, and reports the rows that stay.
 //! - If a smaller one fails with 1213 and is the whole transaction, it is run as a backfill too. In any other transaction the tool
 //!   gets the error. `endpoint/transaction.rs` decides both.

@@ -26,6 +26,7 @@ pub fn tests() -> Vec<Test> {
         test!(Quick, what_needs_no_chunks_is_rolled_back),
         test!(Full, a_service_remembers_stranded_rows),
         test!(Full, the_dry_run_says_what_cannot_be_rolled_back),
+        test!(Quick, the_warnings_of_chunks_reach_the_tool),
     ]
 }
 
@@ -359,5 +360,27 @@ async fn the_dry_run_says_what_cannot_be_rolled_back() -> Result<(), Error> {
     let page = ran(through(&config(&sandbox, "1s"), &options, &script(&sandbox, "tx_dry", sql))).expect_code(0).stdout;
     let (before, after) = page.split_once("v = 3").unwrap_or_else(|| panic!("{page}"));
     assert!(!before.contains("rolled back") && after.contains("It cannot be rolled back"), "{page}");
+    Ok(())
+}
+
+async fn the_warnings_of_chunks_reach_the_tool() -> Result<(), Error> {
+    let sandbox = shared().await;
+    tables(&sandbox, "tx_warnings", LARGE).await?;
+    let deploy = Deploy::start(&sandbox, "tx_warnings", &[]);
+    for (begin, sql) in [
+        ("SET autocommit = 1", "UPDATE IGNORE t SET code = CONCAT('abc', id) WHERE id % 20 = 0"),
+        ("SET autocommit = 0, sql_mode = ''", "INSERT INTO u SELECT id, v, 'abc' FROM t WHERE id % 20 = 0"),
+    ] {
+        let mut tool = deploy.session(&[begin, sql]).await;
+        assert_eq!(tool.get_warnings(), 2_800, "{sql}");
+        let (level, code, message): (String, u16, String) = tool.query_first("SHOW WARNINGS").await.unwrap().unwrap();
+        assert!(level == "Warning" && code == 1265 && message.contains("column 'code'"), "{sql}: {message}");
+        send(&mut tool, &["COMMIT"]).await;
+    }
+    // The engine runs this one whole.
+    let tool = deploy.session(&["UPDATE IGNORE t SET v = 'hunter2' + 1 ORDER BY code LIMIT 2"]).await;
+    assert!(tool.get_warnings() > 0);
+    let ended = deploy.exit(0).expect_code(0);
+    assert_says(&ended, &["gave 2,800 warning(s). The first: Data truncated for column 'code'", "value: .. (1292)"]);
     Ok(())
 }

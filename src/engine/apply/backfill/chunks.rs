@@ -182,6 +182,7 @@ impl Divided<'_> {
         self.walk.adapt_to_work(work);
         let mut total = before;
         total.add(&outcome);
+        cx.request.note_warning(&mut open.session, &outcome).await?;
         if keeps_id {
             open.session.query("SET SESSION last_insert_id = @galera_schema_id").await?;
         }

@@ -87,6 +87,7 @@ pub(crate) fn is_too_large(error: &ClusterError) -> bool {
 pub(crate) struct Count {
     pub(crate) changed: u64,
     matched: u64,
+    warnings: u64,
     /// The chunks that this process has committed.
     pub(crate) chunks: u64,
 }
@@ -94,13 +95,14 @@ pub(crate) struct Count {
 impl Count {
     /// What earlier attempts have committed.
     fn of(mark: &Mark) -> Self {
-        Self { changed: mark.changed, matched: mark.changed, chunks: 0 }
+        Self { changed: mark.changed, matched: mark.changed, ..Self::default() }
     }
 
     fn add(&mut self, outcome: &Outcome) {
         // `Rows matched: 5  Changed: 0  Warnings: 0`
         let matched = outcome.info.strip_prefix("Rows matched: ").and_then(|rest| rest.split(' ').next()?.parse().ok());
         self.changed += outcome.affected_rows;
+        self.warnings += u64::from(outcome.warnings);
         self.matched += matched.unwrap_or(outcome.affected_rows);
     }
 }
@@ -197,6 +199,8 @@ pub(crate) async fn run_unit(cx: &mut Context<'_>, statements: &[&PlannedStateme
             values: open.values().await?,
             changed: count.changed,
             matched: count.matched,
+            warnings: count.warnings,
+            first_warning: cx.request.first_warning.take(),
         });
     }
     open.put_back(cx);
@@ -315,7 +319,10 @@ async fn transaction(
         match done.await {
             Ok(outcome) => match TooLarge::of(cx.plan, statement, &outcome, may_be_chunked) {
                 Some(too_large) => return Ok(Err(too_large)),
-                None => count.add(&outcome),
+                None => {
+                    count.add(&outcome);
+                    cx.request.note_warning(&mut open.session, &outcome).await?;
+                }
             },
             // Commit the earlier statements, as autocommit would. Not in the first pass: there the run can still fail cleanly.
             Err(error)

@@ -11,6 +11,7 @@ pub(crate) mod migration_session;
 pub(crate) mod saved_values;
 pub(crate) mod timings;
 pub(crate) mod tool_request;
+pub(crate) mod warning;
 
 use std::time::Duration;
 

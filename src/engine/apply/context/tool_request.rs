@@ -6,7 +6,8 @@ use std::sync::{Arc, PoisonError};
 use tokio::sync::Mutex;
 
 use super::saved_values::SavedValues;
-use crate::cluster::ClusterError;
+use super::warning::Warning;
+use crate::cluster::{ClusterError, Outcome, Session};
 use crate::endpoint::{BackendConnection, Reply, ServerError};
 use crate::engine::apply::safeguard::speller::{NotDone, Ordered};
 use crate::ordering::Form;
@@ -151,6 +152,18 @@ pub(crate) struct ToolRequest {
     pub(crate) values: Option<String>,
     /// Receives the result of the row change, to be passed on to the client's session.
     pub(crate) rows_left: Slot<RowsLeft>,
+    /// The first warning of the row change.
+    pub(crate) first_warning: Option<Warning>,
+}
+
+impl ToolRequest {
+    /// Keeps the first warning of a client's row change, which has just had this outcome in `session`.
+    pub(crate) async fn note_warning(&mut self, session: &mut Session, outcome: &Outcome) -> Result<(), ClusterError> {
+        if self.values.is_some() && outcome.warnings > 0 && self.first_warning.is_none() {
+            self.first_warning = Warning::read_first(session).await?;
+        }
+        Ok(())
+    }
 }
 
 /// The variables and row counts that a row change would have left in the client's own session.
@@ -159,6 +172,8 @@ pub(crate) struct RowsLeft {
     pub(crate) changed: u64,
     /// The rows matched, including those that an UPDATE did not need to change.
     pub(crate) matched: u64,
+    pub(crate) warnings: u64,
+    pub(crate) first_warning: Option<Warning>,
 }
 
 /// A shared cell in which a run leaves a result for its caller.
