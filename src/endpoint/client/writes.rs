@@ -12,6 +12,7 @@ use crate::dml::{self, Change, Clauses, SessionUse, Verb};
 use crate::endpoint::backend::Reply;
 use crate::endpoint::classify::Intent;
 use crate::endpoint::replay::{Answer, Doubt, MemoryIndex, Ran, Verdict, Write};
+use crate::endpoint::transaction::{End, Handling};
 use crate::endpoint::{Repetition, Request, Waiting, digest};
 use crate::server_error;
 use crate::sql::{self, Dialect, TokenKind, has_secret_keyword};
@@ -33,8 +34,6 @@ const OUTDATED_WRITE_ERRORS: [u16; 6] = [
 /// The row changes of a session.
 #[derive(Default)]
 pub(super) struct Writes {
-    /// The row changes of the open transaction.
-    pub(super) pending: Vec<Write>,
     /// How many row changes were given a digest.
     count: usize,
     /// The engine has run the last statement, and has a record of its own.
@@ -48,35 +47,37 @@ pub(super) struct Expected {
     verdict: Verdict,
     /// How many row changes were pending before this one.
     after: usize,
+    /// In a dry run: the real run commits it early, if it is large there.
+    may_commit_early: bool,
 }
 
 impl Client {
     /// Whether the answer to a statement waits until the journal has what it commits.
     pub(super) fn is_recorded(&self, asked: &Intent) -> bool {
         match asked {
-            Intent::Rows | Intent::Bulk(_) => self.writes.count < MAX_RECORDED_WRITES,
-            Intent::Commit => !self.writes.pending.is_empty(),
+            Intent::Rows | Intent::Bulk(_) => self.looks_at_writes(),
+            Intent::Commit => !(self.transaction.writes.is_empty() && self.transaction.early_commits.is_empty()),
             _ => false,
         }
     }
 
-    /// Notes what a statement reads, and what it writes or takes back.
+    /// Whether row changes are still looked at one by one. None may pass unseen while there are stranded rows.
+    fn looks_at_writes(&self) -> bool {
+        self.writes.count < MAX_RECORDED_WRITES || !self.shared.replay().stranded.is_empty()
+    }
+
+    /// Notes what a statement reads and writes.
     pub(super) fn follow_writes(&mut self, text: &str, asked: &Intent) {
         match asked {
             Intent::Rows | Intent::Bulk(_) | Intent::Call => {
                 let write = Write { tables: changed_tables(text, self.dialect), ..Write::default() };
-                if self.writes.pending.last() != Some(&write) {
-                    self.writes.pending.push(write);
+                if self.transaction.writes.last() != Some(&write) {
+                    self.transaction.writes.push(write);
                 }
             }
-            Intent::Rollback => self.writes.pending.clear(),
             Intent::Other | Intent::Set => {
                 self.shared.note_query(text);
                 self.shared.replay().note_read(tables_read(text, self.dialect));
-            }
-            // It is unknown what of the transaction stays.
-            Intent::PartialRollback => {
-                self.writes.pending.iter_mut().for_each(|it| it.doubt = Some(Doubt::Unconfirmed))
             }
             _ => {}
         }
@@ -89,8 +90,7 @@ impl Client {
         asked: &Intent,
         values: &[u8],
     ) -> io::Result<Option<Expected>> {
-        let Some(inner) = self.row_change_in(text, asked).await?.filter(|_| self.writes.count < MAX_RECORDED_WRITES)
-        else {
+        let Some(inner) = self.row_change_in(text, asked).await?.filter(|_| self.looks_at_writes()) else {
             return Ok(None);
         };
         let change = dml::change(&inner, self.dialect);
@@ -121,7 +121,11 @@ impl Client {
             sql: (values.is_empty() && change.is_some() && inner == text).then(|| text.to_owned()),
             ..Write::default()
         };
-        Ok(Some(Expected { write, text: inner, verdict, after: self.writes.pending.len() }))
+        let may_commit_early = self.shared.throwaway.is_some()
+            && matches!(asked, Intent::Bulk(_))
+            && !self.backend.lock().await.autocommits()
+            && self.handling(true, true).await == Handling::Chunk;
+        Ok(Some(Expected { write, text: inner, verdict, after: self.transaction.writes.len(), may_commit_early }))
     }
 
     /// The row change or CALL that a statement is, or that it executes.
@@ -151,12 +155,16 @@ impl Client {
                 let _ = self.shared.requests.send(Request::Repeats(repetition, answer));
                 match answered.await.map_err(io::Error::other)? {
                     Ok(Answer::PassOver) => place,
-                    Ok(Answer::RunAgain) => return Ok(None),
+                    Ok(Answer::RunAgain) => {
+                        self.end_early_commits(Vec::from_iter(self.take_stranded_by(text)), End::Committed).await;
+                        return self.reply_if_stranded(text, write).await;
+                    }
                     Err(refusal) => return Ok(Some(refusal)),
                 }
             }
-            Verdict::New | Verdict::DoneIfRefused(_) => return Ok(None),
+            Verdict::New | Verdict::DoneIfRefused(_) => return self.reply_if_stranded(text, write).await,
         };
+        self.hold_early_commits(self.take_stranded_by(text)).await?;
         self.answer_again(write, place).await.map(Some)
     }
 
@@ -164,7 +172,7 @@ impl Client {
     /// constants go without, because loops over rows consist of them.
     pub(super) async fn journal_commit_intent(&mut self, expected: Option<&Expected>, asked: &Intent) {
         let commits = match asked {
-            Intent::Commit | Intent::Change(_) => self.writes.pending.clone(),
+            Intent::Commit | Intent::Begin | Intent::Change(_) => self.transaction.writes.clone(),
             _ if self.backend.lock().await.autocommits() => Vec::from_iter(expected.map(|it| it.write.clone())),
             _ => return,
         };
@@ -175,12 +183,12 @@ impl Client {
 
     /// Notes how a row change has ended. Returns the answer for the client.
     pub(super) async fn note_write_outcome(&mut self, expected: Option<Expected>, reply: Reply) -> io::Result<Reply> {
-        let Some(Expected { write, verdict, after, .. }) = expected else { return Ok(reply) };
+        let Some(Expected { write, text, verdict, after, may_commit_early }) = expected else { return Ok(reply) };
         let reply = match write.sql.as_ref().filter(|_| self.shared.throwaway.is_some() && !self.writes.by_engine) {
             Some(sql) => self.backend.lock().await.retry_if_parent_missing(sql, reply).await?,
             None => reply,
         };
-        self.writes.pending.truncate(after);
+        self.transaction.writes.truncate(after);
         let is_repeating = self.shared.replay().is_repeating(&write.database);
         match (&reply.error, verdict) {
             (Some(error), Verdict::DoneIfRefused(place))
@@ -196,19 +204,31 @@ impl Client {
                     Some(counts) => (counts, write.doubt),
                     None => ((0, 0), Some(Doubt::NeedsResult)),
                 };
+                let write = Write { rows, id, doubt, ..write };
                 // A backfill is a run of its own, and so has its record.
-                self.writes.pending.extend((!reply.has_run_record).then_some(Write { rows, id, doubt, ..write }));
+                if reply.has_run_record {
+                    return Ok(reply);
+                }
+                if may_commit_early {
+                    // It counts also if the client rolls back.
+                    let write = Write { sql: Some(text), ..write };
+                    self.tell_engine(|waiting| Request::MayCommitEarly(write, waiting)).await;
+                } else {
+                    self.transaction.writes.push(write);
+                }
             }
         }
         Ok(reply)
     }
 
     async fn answer_again(&mut self, write: &Write, place: MemoryIndex) -> io::Result<Reply> {
-        let Write { rows, id, .. } = {
-            let mut replay = self.shared.replay();
-            replay.skipped_writes += 1;
-            replay.skip_as_continuation(&write.database, place).unwrap_or_default()
-        };
+        let earlier = self.shared.replay().skip_as_continuation(&write.database, place).unwrap_or_default();
+        self.reply_as_skipped(earlier.rows, earlier.id).await
+    }
+
+    /// The OK for a row change that is not run, with the row count and insert id that it has had.
+    pub(super) async fn reply_as_skipped(&self, rows: u64, id: u64) -> io::Result<Reply> {
+        self.shared.replay().skipped_writes += 1;
         let mut backend = self.backend.lock().await;
         if id > 0 {
             backend.ask(&format!("SET SESSION last_insert_id = {id}")).await?;
@@ -218,9 +238,8 @@ impl Client {
         Ok(reply)
     }
 
-    /// Takes the row changes of the transaction, which is about to be committed, or has been.
-    pub(super) fn take_writes(&mut self) -> Vec<Write> {
-        let mut writes = std::mem::take(&mut self.writes.pending);
+    /// Gives the session's default database to the row changes that lack one.
+    pub(super) fn with_database(&self, mut writes: Vec<Write>) -> Vec<Write> {
         for write in writes.iter_mut().filter(|write| write.database.is_empty()) {
             // A query would replace the row count and the warnings of the client's last statement.
             write.database = self.database.clone().unwrap_or_default();
@@ -229,11 +248,12 @@ impl Client {
     }
 
     /// Has the engine record what the transaction has written, now that it has ended.
-    pub(super) async fn record_writes(&mut self, has_failed: bool) {
-        let mut writes = self.take_writes();
-        if has_failed {
-            // The error has rolled the transaction back, unless it came after an implicit commit.
-            writes.iter_mut().for_each(|write| write.digest = None);
+    pub(super) async fn record_writes(&mut self, writes: Vec<Write>, end: End) {
+        let mut writes = self.with_database(writes);
+        match end {
+            End::Committed => {}
+            End::RolledBack => writes.clear(),
+            End::Failed => writes.iter_mut().for_each(|write| write.digest = None),
         }
         if !writes.is_empty() {
             self.tell_engine(|waiting| Request::Wrote(writes, waiting)).await;
@@ -241,7 +261,7 @@ impl Client {
     }
 
     /// Sends a request for the journal, and waits a moment for it to be written.
-    async fn tell_engine(&self, request: impl FnOnce(Waiting) -> Request) {
+    pub(super) async fn tell_engine(&self, request: impl FnOnce(Waiting) -> Request) {
         let (waiting, recorded) = oneshot::channel();
         let _ = self.shared.requests.send(request(Waiting { _client: waiting }));
         let _ = timeout(RECORDED_WITHIN, recorded).await;

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::early_commit::needs_chunks;
 use super::question::{Question, statement_id};
 use super::record::Entry;
 use super::refusal::{self, ClientError, ErrorSource, RefusalKind};
@@ -33,6 +34,7 @@ use crate::reason_code::ReasonCode;
 use crate::report::warnings;
 use crate::run::{Ending, Outcome};
 use crate::sql::without_secrets;
+use crate::text::thousands;
 
 /// The timeout for row checks in the first, quick plan of a statement.
 const QUICK_ROW_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
@@ -86,6 +88,7 @@ impl Migration<'_> {
             Err(refused) => return Ok(refused),
         };
         self.record_writes(change.writes.clone(), endpoint).await;
+        self.settle(&change.settles).await;
         if let Some(command) = &mut self.command {
             command.databases.insert(session.default_database().to_owned());
         }
@@ -285,7 +288,7 @@ impl Migration<'_> {
         signals: &mut Signals,
     ) -> Result<Reply, ClientError> {
         let sql = change.sql.as_str();
-        // Committing the client's transaction is harmless here: it has at most read.
+        // Committing the client's transaction is harmless here: the endpoint hands over no statement of one that has begun.
         let session = match read_session_and_commit(change).await? {
             Ok(session) => session,
             Err(refused) => return Ok(refused),
@@ -302,6 +305,7 @@ impl Migration<'_> {
         let only_rows = planned.plan.passes.iter().all(|pass| pass.method == Method::Rows);
         if planned.plan.passes.is_empty()
             || !only_rows
+            || change.expects_rollback && !planned.plan.statements.iter().any(needs_chunks)
             || planned.plan.refused().next().is_some()
             || planner::failure(&planned.findings).is_some()
             || account.check_privileges(&planned.plan).is_err()
@@ -310,14 +314,32 @@ impl Migration<'_> {
             return Ok(change.backend.lock().await.ask(sql).await.map_err(broken_session_failure)?);
         }
         self.warn(&planned.plan, &planned.findings, sink);
+        let early = match change.expects_rollback {
+            true => Some(self.begin_early_commit(change, session.default_database(), sink).await),
+            false => None,
+        };
         let request = ToolRequest { values: Some(values.script), ..ToolRequest::default() };
         let left = request.rows_left.clone();
-        let reply = self.run(planned.plan, change, endpoint, request, sink, signals).await?.marked_recorded();
-        let Some(left) = left.take().filter(|_| reply.error.is_none()) else { return Ok(reply) };
+        let ran = self.run(planned.plan, change, endpoint, request, sink, signals).await;
+        let left = left.take().filter(|_| ran.as_ref().is_ok_and(|reply| reply.error.is_none()));
+        let early = match early {
+            Some(early) => self.finish_early_commit(early, left.as_ref().map(|left| left.changed)).await,
+            None => None,
+        };
+        let Some(left) = left else { return Ok(ran?.marked_recorded()) };
         let mut backend = change.backend.lock().await;
         backend.ask(&left.values.script).await.map_err(broken_session_failure)?;
+        if let Some(first) = left.first_warning.as_ref().filter(|_| left.warnings > 0) {
+            let text = format!("The statement gave {} warning(s). The first: {first}", thousands(left.warnings));
+            report_without_run(Event::Hint { node: None, text }, sink);
+            // The client's own session then answers SHOW WARNINGS with it.
+            backend.ask(&first.signal_sql()).await.map_err(broken_session_failure)?;
+        }
         let id = if left.values.last_id == values.last_id { 0 } else { left.values.last_id };
-        Ok(backend.row_change_reply(left.changed, left.matched, id).marked_recorded())
+        let mut reply = backend.row_change_reply(left.changed, left.matched, id).marked_recorded();
+        reply.set_warnings(left.warnings);
+        reply.early_commit = early.map(Box::new);
+        Ok(reply)
     }
 
     /// Runs a CALL in the client's session. If it only changes rows, and not too many, it is retried on conflicts with clients.
@@ -467,12 +489,15 @@ impl Migration<'_> {
 }
 
 /// Reads the client's session settings, and commits its open transaction as the DDL would. The inner `Err` is the server's reply
-/// if the commit fails, or if the statement does not parse; the transaction then stays open.
+/// if the transaction has lost a conflict, or if the statement does not parse, which leaves it open.
 pub(super) async fn read_session_and_commit(change: &Change) -> Result<Result<ToolSession, Reply>, Failure> {
     let mut backend = change.backend.lock().await;
     let mut session = ToolSession::read(&mut backend, if change.of_rows { "DO 0" } else { &change.sql }).await?;
     if let Ok(session) = &mut session {
         session.add_collation(&mut backend, change).await?;
+    }
+    if let Some(abort) = backend.take_abort() {
+        return Ok(Err(abort));
     }
     if session.is_ok() && backend.is_in_transaction() {
         let committed = backend.ask("COMMIT").await.map_err(broken_session_failure)?;
