@@ -9,6 +9,7 @@
 //! ALTER TABLE ..
 //! -- [client]
 //! One statement a line, sent round and round through the balancer during the run. {n} is the round, from 1.
+//! After ` -- counts as: ` stands what the plain server gets in its place.
 //! -- [after]
 //! One statement a line, sent at the end to the cluster and to the plain server. The answers must agree.
 //! ```
@@ -32,12 +33,20 @@
 //! | `client starts`, `client stops` | kinds of events; left out: the start and the end of the run |
 //! | `client twin` | when the plain server gets the client's writes: `before` the migration (the default), `after` it, `never`, `either`: each write before it or after it, or `between`: also at an empty line in it |
 //! | `client habit` | `prepared-once`, `prepared-each-use`, `procedures` or `renewing-pool`; left out: `text` |
+//! | `client session` | what each of its connections sends after SET |
+//! | `client saves` | `whole rows`: for each UPDATE it reads `SELECT *`, and writes all other columns back as well |
+//! | `client rounds` | it ends after so many |
+//! | `client reconnects after` | milliseconds, if its habit keeps connections; left out: 2,000 |
 //! | `client may get` | errors that are right |
 //! | `server loses rows of` | a table of which the plain server is known to lose rows: more rows there count as its bug |
+//! | `follow` | `next`: each `Next:` is followed to the end, and `pairs` judges. Only such a case has the settings below |
+//! | `fault` | `SIGKILL 20 ms after step 3`, or `SIGTERM`: a step is a line of progress |
+//! | `limit` | a limit of `pairs/limits.rs` that may excuse a difference |
+//! | `fills`, `triggers write` | what its backfills, and the table's UPDATE triggers write, as `table` or `table.column` |
 
 use std::fmt;
 
-const SETTINGS: [&str; 20] = [
+const SETTINGS: [&str; 29] = [
     "tables",
     "expect",
     "tier",
@@ -56,8 +65,17 @@ const SETTINGS: [&str; 20] = [
     "client stops",
     "client twin",
     "client habit",
+    "client session",
+    "client saves",
+    "client rounds",
+    "client reconnects after",
     "client may get",
     "server loses rows of",
+    "follow",
+    "fault",
+    "limit",
+    "fills",
+    "triggers write",
 ];
 
 #[derive(Clone, Debug, Default, PartialEq)]

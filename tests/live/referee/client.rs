@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use galera_schema::sandbox::Node;
 use galera_schema::sandbox::workload::{Connection, Habit, Habits};
+use galera_schema::sandbox::{Node, Sandbox};
 use jiff::Timestamp;
-use mysql_async::{Error, Opts};
+use mysql_async::prelude::Queryable;
+use mysql_async::{Conn, Error, Opts, OptsBuilder, Row};
 use tokio::sync::watch;
+use tokio::task::JoinHandle;
 
 use super::case::Case;
 use super::servers::{DATABASE, Trouble};
@@ -17,6 +19,7 @@ use super::servers::{DATABASE, Trouble};
 const PAUSE: (usize, usize) = (10, 40);
 /// How long a client with cached statements keeps its connection. A drain waits for that.
 const KEPT_FOR: Duration = Duration::from_secs(2);
+const COUNTS_AS: &str = " -- counts as: ";
 
 /// Errors with which any application on Galera must reckon: a conflict, a lock wait, a node that is not ready.
 const TRANSIENT: [u16; 3] = [1047, LOCK_WAIT, 1213];
@@ -49,62 +52,153 @@ pub struct Ledger {
 /// The case's habit, with procedures for its statements if that needs them.
 pub async fn habits(node: &Node, case: &Case) -> Result<Habits, Trouble> {
     let habit = Habit::named(case.get("client habit").unwrap_or("text")).ok_or("`client habit` is unknown")?;
-    let statements = case.client.iter().map(|statement| statement.replace("{n}", "1"));
+    let statements = case.client.iter().map(|line| sent(line).replace("{n}", "1"));
     Ok(Habits::install(vec![habit], node, DATABASE, statements).await?)
 }
 
-pub async fn write(login: Opts, habits: Habits, statements: Vec<String>, mut order: watch::Receiver<Order>) -> Ledger {
-    let mut ledger = Ledger::default();
-    if statements.is_empty() || order.wait_for(|order| *order != Order::Wait).await.is_err() {
-        return ledger;
-    }
-    // With a connection for each statement all nodes get some, and no drain has to wait.
-    let lifetime = match habits.of_client(0) {
-        Habit::Text | Habit::PreparedEachUse => Duration::ZERO,
-        habit => habit.lifetime(KEPT_FOR),
+/// Starts the case's client, which writes while the order says so.
+pub fn spawn(
+    cluster: &Sandbox,
+    case: &Case,
+    habits: Habits,
+    order: watch::Receiver<Order>,
+) -> Result<JoinHandle<Ledger>, Trouble> {
+    let kept_for = case.get("client reconnects after").map(str::parse).transpose()?;
+    // An UPDATE that changes no value fires triggers all the same, so it counts as a write.
+    let login = OptsBuilder::from_opts(cluster.app_opts()?).db_name(Some(DATABASE)).client_found_rows(true);
+    let client = Client {
+        login: login.into(),
+        habits,
+        session: format!("SET NAMES utf8mb4, wsrep_sync_wait = 7;{}", own_session(case)),
+        statements: case.client.clone(),
+        rounds: case.get("client rounds").map_or(Ok(usize::MAX), str::parse)?,
+        kept_for: kept_for.map_or(KEPT_FOR, Duration::from_millis),
+        saves_whole_rows: case.get("client saves").is_some(),
     };
-    let (mut kept, mut renew_at) = (None, Instant::now());
-    for turn in 0.. {
-        let (round, statement) = (1 + turn / statements.len(), &statements[turn % statements.len()]);
-        if *order.borrow() == Order::Stop || order.has_changed().is_err() {
-            break;
-        }
-        if kept.is_none() {
-            (kept, renew_at) = (log_in(&login, &habits).await, Instant::now() + lifetime);
-        }
-        if let Some(mut connection) = kept.take() {
-            let is_usable = ledger.send(&mut connection, statement.replace("{n}", &round.to_string())).await;
-            // A line with several statements may have changed the session.
-            if is_usable && Instant::now() < renew_at && !statement.contains(';') {
-                kept = Some(connection);
-            } else {
-                connection.close().await;
-            }
-        }
-        tokio::time::sleep(Duration::from_millis((PAUSE.0 + turn / 3).min(PAUSE.1) as u64)).await;
-    }
-    if let Some(connection) = kept {
-        connection.close().await;
-    }
-    ledger
+    Ok(tokio::spawn(client.write(order)))
 }
 
-async fn log_in<'a>(login: &Opts, habits: &'a Habits) -> Option<Connection<'a>> {
-    let mut connection = habits.connect(0, login.clone()).await.ok()?;
-    connection.send("SET NAMES utf8mb4, wsrep_sync_wait = 7").await.ok()?;
-    Some(connection)
+/// What a line of the client is for the cluster.
+fn sent(line: &str) -> &str {
+    line.split_once(COUNTS_AS).map_or(line, |(sent, _)| sent)
+}
+
+fn own_session(case: &Case) -> String {
+    case.get("client session").map_or(String::new(), |setting| format!("SET {setting};"))
+}
+
+struct Client {
+    login: Opts,
+    habits: Habits,
+    session: String,
+    statements: Vec<String>,
+    rounds: usize,
+    kept_for: Duration,
+    saves_whole_rows: bool,
+}
+
+impl Client {
+    async fn write(self, mut order: watch::Receiver<Order>) -> Ledger {
+        let mut ledger = Ledger::default();
+        if self.statements.is_empty() || order.wait_for(|order| *order != Order::Wait).await.is_err() {
+            return ledger;
+        }
+        // With a connection for each statement all nodes get some, and no drain has to wait.
+        let lifetime = match self.habits.of_client(0) {
+            Habit::Text | Habit::PreparedEachUse => Duration::ZERO,
+            habit => habit.lifetime(self.kept_for),
+        };
+        let (mut kept, mut renew_at) = (None, Instant::now());
+        for turn in 0.. {
+            let (round, line) = (1 + turn / self.statements.len(), &self.statements[turn % self.statements.len()]);
+            if round > self.rounds || *order.borrow() == Order::Stop || order.has_changed().is_err() {
+                break;
+            }
+            let line = line.replace("{n}", &round.to_string());
+            let pause = Duration::from_millis((PAUSE.0 + turn / 3).min(PAUSE.1) as u64);
+            let mut sql = sent(&line).to_owned();
+            if self.saves_whole_rows {
+                let whole = self.with_whole_row(&sql).await;
+                // The migration may get to the row between the read and the write.
+                tokio::time::sleep(pause).await;
+                let Some(whole) = whole else { continue };
+                sql = whole;
+            }
+            if kept.is_none() {
+                (kept, renew_at) = (self.log_in().await, Instant::now() + lifetime);
+            }
+            if let Some(mut connection) = kept.take() {
+                let is_usable = ledger.send(&mut connection, &sql, Ledger::counted(&line).to_owned()).await;
+                // A line with several statements may have changed the session.
+                if is_usable && Instant::now() < renew_at && !line.contains(';') {
+                    kept = Some(connection);
+                } else {
+                    connection.close().await;
+                }
+            }
+            if !self.saves_whole_rows {
+                tokio::time::sleep(pause).await;
+            }
+        }
+        if let Some(connection) = kept {
+            connection.close().await;
+        }
+        ledger
+    }
+
+    async fn log_in(&self) -> Option<Connection<'_>> {
+        let mut connection = self.habits.connect(0, self.login.clone()).await.ok()?;
+        connection.send(&self.session).await.ok()?;
+        Some(connection)
+    }
+
+    /// An UPDATE of one row that also assigns what the row holds now, as a data layer sends it. That knows which columns the
+    /// server computes. `None` if the row cannot be read.
+    async fn with_whole_row(&self, update: &str) -> Option<String> {
+        let (table, rest) = update.strip_prefix("UPDATE ")?.split_once(" SET ")?;
+        let (changes, condition) = rest.split_once(" WHERE ")?;
+        let mut conn = Conn::new(self.login.clone()).await.ok()?;
+        conn.query_drop(&self.session).await.ok()?;
+        let computed = format!("SHOW COLUMNS FROM {table} WHERE extra REGEXP 'GENERATED|on update'");
+        let computed = conn.query_map(computed, |column: Row| column.get::<String, _>(0)).await;
+        let row = conn.query_first::<Row, _>(format!("SELECT * FROM {table} WHERE {condition}")).await;
+        conn.disconnect().await.ok()?;
+
+        let (computed, row) = (computed.ok()?, row.ok()??);
+        let mut assignments = Vec::new();
+        for (at, column) in row.columns_ref().iter().enumerate() {
+            let name = column.name_str().into_owned();
+            if !changes.starts_with(&format!("{name} = ")) && !computed.iter().flatten().any(|it| *it == name) {
+                assignments.push(format!("{name} = {}", row[at].as_sql(false)));
+            }
+        }
+        Some(format!("UPDATE {table} SET {}, {changes} WHERE {condition}", assignments.join(", ")))
+    }
 }
 
 impl Ledger {
-    /// False if the connection has ended, or is about to: a run ends that of a stale statement.
-    async fn send(&mut self, connection: &mut Connection<'_>, sql: String) -> bool {
+    /// What a line of the client is for the plain server.
+    pub fn counted(line: &str) -> &str {
+        line.split_once(COUNTS_AS).map_or(line, |(_, counted)| counted)
+    }
+
+    /// The writes, for the plain client: all, or only those that were acknowledged.
+    pub fn script(&self, case: &Case, only_sure: bool) -> String {
+        let writes = self.writes.iter().filter(|write| !only_sure || write.acknowledged.is_some());
+        let writes: Vec<&str> = writes.map(|write| write.sql.as_str()).collect();
+        if writes.is_empty() { String::new() } else { format!("{}{};\n", own_session(case), writes.join(";\n")) }
+    }
+
+    /// Sends a statement, and notes it as `sql`. False if the connection has ended, or is about to: a run ends that of a stale
+    /// statement.
+    async fn send(&mut self, connection: &mut Connection<'_>, sent: &str, sql: String) -> bool {
         self.sent += 1;
-        match connection.send(&sql).await {
+        match connection.send(sent).await {
             Ok(0) => {}
             Ok(_) => self.writes.push(Write { sql, acknowledged: Some(Timestamp::now()) }),
             Err(Error::Server(error)) if TRANSIENT.contains(&error.code) => return error.code != LOCK_WAIT,
             Err(Error::Server(error)) if error.code != KILLED => {
-                self.errors.entry(error.code).or_insert_with(|| format!("{} <- {sql:.120}", error.message));
+                self.errors.entry(error.code).or_insert_with(|| format!("{} <- {sent:.120}", error.message));
             }
             Err(_) => {
                 self.writes.push(Write { sql, acknowledged: None });

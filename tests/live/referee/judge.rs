@@ -6,11 +6,12 @@ use std::time::Duration;
 use futures_util::future::try_join_all;
 
 use super::case::Case;
-use super::replica;
+use super::client::Ledger;
 use super::run::{Run, abort, false_advice, plan, run};
 use super::servers::{DATABASE, Servers, Trouble, load};
 use super::snapshot::Snapshot;
 use super::twin::{Twin, answers};
+use super::{pairs, replica};
 
 /// A case that takes longer hangs.
 const LONGEST: Duration = Duration::from_secs(300);
@@ -19,6 +20,8 @@ const JOURNAL_KEPT_FOR: u32 = 15;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Outcome {
+    /// The plain server rejects the drawn combination, so it is not run and not counted.
+    Skipped,
     /// It ran, and left the same.
     Run,
     /// The plain client runs it. The program does not, and has changed nothing.
@@ -29,7 +32,20 @@ pub enum Outcome {
     Failed,
     /// It ran, and kept rows that the plain server is known to lose.
     ServerBug,
+    /// It stopped to ask about values that a client has written back, and left the same after the answer.
+    Asked,
+    /// Clients wrote past a fence after an injected fault. `abort` has ended the run, and the source holds their writes.
+    Aborted,
+    /// Only a limit that the guarantees state excuses how it ended.
+    Excused,
+    /// Wrong, and the exit code does not say so.
     Different,
+    /// It stopped half-way without an injected fault, where the plain client succeeds.
+    Stopped,
+    /// Wrong after the commands that it advised.
+    Harmed,
+    /// It stopped, and its advice does not lead to the end.
+    Stranded,
     /// No comparison could be made: a fault of the case, or of the referee.
     Broken,
 }
@@ -46,12 +62,14 @@ pub struct Verdict {
     pub output: String,
     /// The client has got errors. Where the outcome is no difference, the case or the plan has foretold them.
     pub rejected: bool,
+    /// Further lines of the totals in which it counts.
+    pub headings: Vec<String>,
     /// The cluster cannot be trusted with another case.
-    spoilt: bool,
+    pub spoilt: bool,
 }
 
 impl Verdict {
-    fn new(outcome: Outcome, text: String) -> Self {
+    pub fn new(outcome: Outcome, text: String) -> Self {
         Self {
             outcome,
             text,
@@ -60,11 +78,12 @@ impl Verdict {
             sent: 0,
             output: String::new(),
             rejected: false,
+            headings: Vec::new(),
             spoilt: false,
         }
     }
 
-    fn spoilt(outcome: Outcome, text: String) -> Self {
+    pub fn spoilt(outcome: Outcome, text: String) -> Self {
         Self { spoilt: true, ..Self::new(outcome, text) }
     }
 
@@ -139,6 +158,9 @@ async fn play(servers: &Servers, case: &Case, forget: bool) -> Result<Verdict, T
     if case.get("zones").is_some() {
         servers.set_zones(&case.words("zones")).await?;
     }
+    if case.get("follow").is_some() {
+        return pairs::play(servers, case).await;
+    }
     load(&nodes[0], &case.tables).await?;
     let before = snapshots().await?;
     replica::start(servers, case).await?;
@@ -180,7 +202,7 @@ async fn play(servers: &Servers, case: &Case, forget: bool) -> Result<Verdict, T
 }
 
 /// Whether all nodes serve as before a run. The journal is dropped, so that nothing of it holds up the next.
-async fn is_idle(servers: &Servers) -> bool {
+pub async fn is_idle(servers: &Servers) -> bool {
     let (cluster, limit) = (&servers.cluster, Duration::from_secs(5));
     for node in cluster.nodes() {
         let window = node.value("SELECT @@slave_type_conversions").await;
@@ -209,11 +231,7 @@ async fn compare(
     }
     let untouched = run.code != 0 && before == after;
     if !untouched {
-        let others = servers.cluster.nodes().iter().zip(after).skip(1);
-        let unlike = others.flat_map(|(node, snapshot)| {
-            snapshot.unlike(&after[0]).into_iter().map(|text| format!("nodes differ: on {} {text}", node.name()))
-        });
-        let found: Vec<String> = unlike.collect();
+        let found = nodes_unlike(servers, after);
         if !found.is_empty() {
             // The cause may be a setting that stays in an applier thread.
             return Ok(Verdict { spoilt: true, ..different(found) });
@@ -288,11 +306,27 @@ async fn compare(
     })
 }
 
+/// How the other nodes differ from the first.
+pub fn nodes_unlike(servers: &Servers, snapshots: &[Snapshot]) -> Vec<String> {
+    let others = servers.cluster.nodes().iter().zip(snapshots).skip(1);
+    let unlike = others.flat_map(|(node, snapshot)| {
+        snapshot.unlike(&snapshots[0]).into_iter().map(|text| format!("nodes differ: on {} {text}", node.name()))
+    });
+    unlike.collect()
+}
+
+/// Whether an error of the client under `migrate` says that its statement has changed nothing.
+pub fn is_refusal(error: &str) -> bool {
+    ["is refused", "needs your answer", "was not sent"].iter().any(|words| error.contains(words))
+}
+
 fn lines_before_refusal(case: &Case, run: &Run) -> Option<String> {
-    let is_refusal =
-        |line: &&str| ["is refused", "needs your answer", "was not sent"].iter().any(|words| line.contains(words));
-    let line = run.said.lines().filter(|line| line.starts_with("ERROR ")).find(is_refusal)?;
-    let number: usize = line.split_once(" at line ")?.1.split(':').next()?.parse().ok()?;
+    lines_before(case, run.said.lines().find(|line| line.starts_with("ERROR ") && is_refusal(line))?)
+}
+
+/// The lines of the migration before the one that an error of the client names.
+pub fn lines_before(case: &Case, error: &str) -> Option<String> {
+    let number: usize = error.split_once(" at line ")?.1.split(':').next()?.parse().ok()?;
     Some(case.migration.split_inclusive('\n').take(number.saturating_sub(1)).collect())
 }
 
@@ -302,16 +336,24 @@ async fn against_twins(
     case: &Case,
     run: &Run,
     migration: &str,
-    (snapshot, answers): &(&Snapshot, Vec<String>),
+    ours: &(&Snapshot, Vec<String>),
 ) -> Result<(Option<String>, Vec<String>), Trouble> {
-    let script = |sure: bool| -> String {
-        let writes = run.ledger.writes.iter().filter(|write| !sure || write.acknowledged.is_some());
-        writes.map(|write| format!("{};\n", write.sql)).collect()
-    };
-    let mut scripts = vec![script(true), script(false)];
+    let (mut twins, found) = explain(servers, case, &run.ledger, migration, ours).await?;
+    Ok((twins.swap_remove(0).error, found))
+}
+
+/// At least one twin that has run `migration` beside the client's writes, and what none of them accounts for.
+pub async fn explain(
+    servers: &Servers,
+    case: &Case,
+    ledger: &Ledger,
+    migration: &str,
+    (snapshot, answers): &(&Snapshot, Vec<String>),
+) -> Result<(Vec<Twin>, Vec<String>), Trouble> {
+    let mut scripts = vec![ledger.script(case, true), ledger.script(case, false)];
     scripts.dedup();
     let moments = match case.get("client twin").unwrap_or("before") {
-        _ if run.ledger.writes.is_empty() || migration.is_empty() => vec![migration.len()],
+        _ if ledger.writes.is_empty() || migration.is_empty() => vec![migration.len()],
         "before" => vec![0],
         "after" => vec![migration.len()],
         "either" => vec![0, migration.len()],
@@ -320,7 +362,8 @@ async fn against_twins(
         }
         "never" => {
             let twin = Twin::make(servers.plain(), case, migration, "", "").await?.unwrap();
-            return Ok((twin.error, snapshot.definitions_unlike(&twin.snapshot)));
+            let found = snapshot.definitions_unlike(&twin.snapshot);
+            return Ok((vec![twin], found));
         }
         other => return Err(format!("`{other}` is no `client twin`").into()),
     };
@@ -343,6 +386,8 @@ async fn against_twins(
             break;
         }
     }
-    let first = twins.into_iter().next().ok_or("the plain server takes the client's writes at no moment")?;
-    Ok((first.error, found))
+    if twins.is_empty() {
+        return Err("the plain server takes the client's writes at no moment".into());
+    }
+    Ok((twins, found))
 }

@@ -7,6 +7,7 @@
 mod case;
 mod client;
 mod judge;
+mod pairs;
 mod planted;
 mod recipe;
 mod replica;
@@ -40,12 +41,16 @@ const MUST_RUN_AS_COPY: usize = 90;
 const MUST_RUN_RESPELLED: usize = 70;
 /// The same for drawn row changes.
 const MUST_RUN_ROW_CHANGES: usize = 95;
+/// The same for pairs, of which many are drawn to be refused, or to meet a limit of `migrate`.
+const MUST_RUN_PAIRS: usize = 50;
 
 pub fn tests() -> Vec<Test> {
     let mut tests = vec![
         test!(Search, first_seeds_leave_the_same_rows),
         test!(Long, surroundings_stay_as_they_are),
         test!(Long, drawn_row_changes_leave_the_same_rows),
+        test!(Full, drawn_pairs_leave_the_same_rows),
+        test!(Offline, a_block_of_seeds_has_every_pair),
         test!(Full, planted::differences_are_found),
         test!(Script, as_many_as_the_script_asks).within(Duration::MAX),
     ];
@@ -73,7 +78,11 @@ fn of_file(file: PathBuf, loud: bool) -> Test {
         if loud {
             eprintln!("{}{name}: {line}", verdict.output);
         }
-        if verdict.outcome != expected || !case.all("refusal says").all(|words| verdict.text.contains(words)) {
+        // How a followed case ends can depend on a race, so any end that is no fault will do.
+        let is_sound = case.get("follow").is_some() && (Outcome::Asked..Outcome::Different).contains(&verdict.outcome);
+        if (verdict.outcome != expected && !is_sound)
+            || !case.all("refusal says").all(|words| verdict.text.contains(words))
+        {
             return Err(line);
         }
         // A case that is named on the command line may be a generated one, which does not know its methods.
@@ -122,6 +131,18 @@ async fn drawn_row_changes_leave_the_same_rows() -> Result<(), String> {
     conclude(&totals, MUST_RUN_ROW_CHANGES)
 }
 
+async fn drawn_pairs_leave_the_same_rows() -> Result<(), String> {
+    let totals = trial::Trial { generator: Some(pairs::case), clusters: 2, ..generated(0, 30) }.run().await;
+    for method in ["replay", "fence", "parts", "rsu"] {
+        assert!(totals.has_used(method), "nothing has run by {method}\n{}", totals.table());
+    }
+    conclude(&totals, MUST_RUN_PAIRS)
+}
+
+async fn a_block_of_seeds_has_every_pair() -> Result<(), String> {
+    tokio::task::block_in_place(pairs::a_block_has_every_pair)
+}
+
 async fn as_many_as_the_script_asks() -> Result<(), String> {
     long_trial(number("COUNT").unwrap_or(3000)).await
 }
@@ -132,6 +153,7 @@ async fn long_trial(count: u64) -> Result<(), String> {
         (Some(_), _) => (Some(surroundings::case), MUST_RUN_AS_COPY),
         (_, Some(_)) => (Some(respelled::case), MUST_RUN_RESPELLED),
         _ if number("ROW_CHANGES").is_some() => (Some(row_changes::case), MUST_RUN_ROW_CHANGES),
+        _ if number("PAIRS").is_some() => (Some(pairs_through_the_asked_door()?), MUST_RUN_PAIRS),
         _ => (None, MUST_RUN),
     };
     let trial = trial::Trial {
@@ -157,12 +179,21 @@ async fn long_trial(count: u64) -> Result<(), String> {
     conclude(&trial.run().await, must_run)
 }
 
+fn pairs_through_the_asked_door() -> Result<trial::Generator, String> {
+    match std::env::var("SCHEMA_REFEREE_DOOR").ok().as_deref() {
+        None => Ok(pairs::case),
+        Some("apply") => Ok(pairs::case_through_apply),
+        Some("migrate") => Ok(pairs::case_through_migrate),
+        Some(other) => Err(format!("SCHEMA_REFEREE_DOOR is apply or migrate, not `{other}`.")),
+    }
+}
+
 fn conclude(totals: &trial::Totals, must_run: usize) -> Result<(), String> {
     eprint!("{}", totals.table());
     match totals.faults.as_slice() {
         [] if totals.percent_run() >= must_run => Ok(()),
         [] => Err(format!("{} % of the migrations ran, and {must_run} % must.", totals.percent_run())),
-        [first, ..] => Err(format!("{} migrations were different or broken. The first: {first}", totals.faults.len())),
+        [first, ..] => Err(format!("{} migrations went wrong. The first: {first}", totals.faults.len())),
     }
 }
 

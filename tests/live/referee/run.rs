@@ -6,7 +6,6 @@ use std::process::Stdio;
 
 use galera_schema::sandbox::Sandbox;
 use jiff::Timestamp;
-use mysql_async::OptsBuilder;
 use serde_json::Value;
 use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt, BufReader};
@@ -37,8 +36,8 @@ fn program(cluster: &Sandbox, config: &Path) -> Command {
     command
 }
 
-/// The program with the case's policy. The migration is `migration.sql` in the folder, where the program starts.
-fn prepared(cluster: &Sandbox, case: &Case) -> Result<(Command, TempDir), Trouble> {
+/// A folder with the case's policy in `schema.toml`, and its migration in `migration.sql`.
+pub fn workplace(cluster: &Sandbox, case: &Case) -> Result<TempDir, Trouble> {
     let mut config: toml::Table = std::fs::read_to_string(cluster.schema_toml())?.parse()?;
     let policy = config["policy"].as_table_mut().ok_or("the sandbox has no policy")?;
     for line in ["settle = \"0s\""].into_iter().chain(case.all("policy")) {
@@ -47,6 +46,12 @@ fn prepared(cluster: &Sandbox, case: &Case) -> Result<(Command, TempDir), Troubl
     let folder = tempfile::tempdir()?;
     std::fs::write(folder.path().join("schema.toml"), config.to_string())?;
     std::fs::write(folder.path().join("migration.sql"), &case.migration)?;
+    Ok(folder)
+}
+
+/// The program, about to start in the case's [`workplace`].
+fn prepared(cluster: &Sandbox, case: &Case) -> Result<(Command, TempDir), Trouble> {
+    let folder = workplace(cluster, case)?;
     let mut command = program(cluster, &folder.path().join("schema.toml"));
     command.current_dir(folder.path());
     Ok((command, folder))
@@ -128,27 +133,29 @@ fn list(value: &Value) -> impl Iterator<Item = &Value> {
     value.as_array().into_iter().flatten()
 }
 
+/// The command line that takes the migration through the case's door. Only `apply` has a choice of format.
+pub fn arguments(case: &Case, format: &str) -> Vec<String> {
+    let client =
+        ["--", "mariadb", "-h{host}", "-P{port}", "--default-character-set=utf8mb4", DATABASE, "-e", &case.migration];
+    let (command, last): (&[&str], &[&str]) = match case.get("through") {
+        Some("migrate") => (&["migrate", "--yes"], &client),
+        _ => (&["apply", "--yes", "--format", format, "--database", DATABASE], &["migration.sql"]),
+    };
+    [command, &case.words("args"), &FRESH_NODES, last].concat().into_iter().map(String::from).collect()
+}
+
 pub async fn run(cluster: &Sandbox, case: &Case) -> Result<Run, Trouble> {
     let (mut command, folder) = prepared(cluster, case)?;
     let errors = folder.path().join("stderr");
     let migrate = case.get("through") == Some("migrate");
-    if migrate {
-        command.args(["migrate", "--yes"]).args(FRESH_NODES).args(case.words("args"));
-        command.args(["--", "mariadb", "-h{host}", "-P{port}", "--default-character-set=utf8mb4", DATABASE, "-e"]);
-        command.arg(&case.migration);
-    } else {
-        command.args(["apply", "--yes", "--format", "ndjson", "--database", DATABASE]).args(case.words("args"));
-        command.args(FRESH_NODES).arg("migration.sql");
-    }
+    command.args(arguments(case, "ndjson"));
     let (app, habits) = (cluster.app_opts()?, client::habits(&cluster.nodes()[0], case).await?);
     let readers = case.get("tables").map(|_| crate::busy::readers::start(&app, DATABASE));
     let mut child = command.stdout(Stdio::piped()).stderr(std::fs::File::create(&errors)?).spawn()?;
 
     // `migrate` prints no events to wait for.
     let (order, orders) = watch::channel(if migrate { Order::Write } else { Order::Wait });
-    // An UPDATE that changes no value fires triggers all the same, so it counts as a write.
-    let login = OptsBuilder::from_opts(cluster.app_opts()?).db_name(Some(DATABASE)).client_found_rows(true);
-    let client = tokio::spawn(client::write(login.into(), habits.clone(), case.client.clone(), orders));
+    let client = client::spawn(cluster, case, habits.clone(), orders)?;
     let (mut events, mut stopped) = (String::new(), None);
     let mut lines = BufReader::new(child.stdout.take().unwrap()).split(b'\n');
     while let Some(line) = lines.next_segment().await? {

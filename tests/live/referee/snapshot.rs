@@ -1,6 +1,7 @@
 //! The definitions and rows that one server holds, and how two of these differ.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
 use galera_schema::sandbox::Node;
 use galera_schema::sql::quote_name;
@@ -25,6 +26,46 @@ struct Object {
     /// Sorted. Each row as values in hexadecimal between commas, twice: first as every server must have it, without
     /// ignored columns and with `now` for the clock; then these values too, as every node must have them.
     rows: Vec<(String, String)>,
+}
+
+/// A value, or a number of rows with one key, that no twin has.
+pub struct Difference {
+    pub table: String,
+    /// The values of the primary key; without one, of the whole row.
+    pub key: String,
+    /// `None` where the number of rows differs.
+    column: Option<String>,
+    ours: String,
+    right: String,
+}
+
+impl Difference {
+    /// Whether one of these names, each a `table` or a `table.column`, covers it.
+    pub fn is_in(&self, names: &[&str]) -> bool {
+        let column = self.column.as_ref().map(|column| format!("{}.{column}", self.table));
+        names.iter().any(|name| *name == self.table || Some(*name) == column.as_deref())
+    }
+
+    /// Whether there are too many rows, or a number is too high.
+    pub fn is_surplus(&self) -> bool {
+        let number = |text: &str| text.trim_matches('\'').parse::<i64>().ok();
+        number(&self.ours).zip(number(&self.right)).is_some_and(|(ours, right)| ours > right)
+    }
+
+    /// The key's first value, its first two, and so on.
+    pub fn key_prefixes(&self) -> impl Iterator<Item = &str> {
+        self.key.match_indices(',').map(|(end, _)| &self.key[..end]).chain([self.key.as_str()])
+    }
+}
+
+impl fmt::Display for Difference {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (key, Self { ours, right, .. }) = (readable(&self.key), self);
+        match &self.column {
+            Some(column) => write!(out, "in ({key}) `{column}` is {ours} in the place of {right}"),
+            None => write!(out, "({key}) is there {ours} times in the place of {right}"),
+        }
+    }
 }
 
 impl Snapshot {
@@ -130,21 +171,38 @@ impl Snapshot {
                     (one, other) => format!("definition of {name}: {one:?} in the place of {other:?}"),
                 });
             }
-            let all = twins.iter().filter_map(|twin| twin.0.get(name));
-            let alike: Vec<&Object> = all.filter(|twin| twin.columns == ours.columns).collect();
-            let equal = |twin: &&Object| twin.rows.iter().map(|row| &row.0).eq(ours.rows.iter().map(|row| &row.0));
-            if !alike.is_empty() && !alike.iter().any(equal) {
-                let wrong = ours.wrong_rows(&alike);
-                if let Some(example) = wrong.first() {
-                    found.push(format!("rows of {name}: {} of {} differ; {example}", wrong.len(), ours.rows.len()));
-                }
+            let wrong = ours.differences(name, twins);
+            if let Some(example) = wrong.first() {
+                let count = wrong.chunk_by(|one, other| one.key == other.key).count();
+                found.push(format!("rows of {name}: {count} of {} differ; {example}", ours.rows.len()));
             }
         }
         found
     }
+
+    /// Each difference in rows that [`Self::unexplained`] sums up.
+    pub fn differences(&self, twins: &[&Self]) -> Vec<Difference> {
+        self.0.iter().flat_map(|(name, object)| object.differences(name, twins)).collect()
+    }
+
+    pub fn names(&self) -> impl Iterator<Item = &String> {
+        self.0.keys()
+    }
+
+    pub fn columns_of(&self, table: &str) -> Option<&[String]> {
+        self.0.get(table).map(|object| object.columns.as_slice())
+    }
 }
 
 impl Object {
+    /// Only twins in which the table has the same columns count.
+    fn differences(&self, name: &str, twins: &[&Snapshot]) -> Vec<Difference> {
+        let all = twins.iter().filter_map(|twin| twin.0.get(name));
+        let alike: Vec<&Self> = all.filter(|twin| twin.columns == self.columns).collect();
+        let equal = |twin: &&Self| twin.rows.iter().map(|row| &row.0).eq(self.rows.iter().map(|row| &row.0));
+        if alike.is_empty() || alike.iter().any(equal) { Vec::new() } else { self.wrong_rows(name, &alike) }
+    }
+
     /// Rows by their key; without one, by all their values.
     fn by_key(&self, key: &[usize]) -> BTreeMap<String, Vec<&str>> {
         let mut rows: BTreeMap<String, Vec<&str>> = BTreeMap::new();
@@ -156,7 +214,7 @@ impl Object {
         rows
     }
 
-    fn wrong_rows(&self, twins: &[&Self]) -> Vec<String> {
+    fn wrong_rows(&self, table: &str, twins: &[&Self]) -> Vec<Difference> {
         let ours = self.by_key(&self.key);
         let theirs: Vec<_> = twins.iter().map(|twin| twin.by_key(&self.key)).collect();
         let mut wrong = Vec::new();
@@ -167,19 +225,19 @@ impl Object {
             if offered.contains(&rows) {
                 continue;
             }
+            let difference =
+                |column, ours, right| Difference { table: table.into(), key: key.clone(), column, ours, right };
             let counts = || offered.iter().map(|rows| rows.len());
             if !(counts().min().unwrap()..=counts().max().unwrap()).contains(&rows.len()) {
-                let (count, right) = (rows.len(), offered[0].len());
-                wrong.push(format!("({}) is there {count} times in the place of {right}", readable(key)));
+                wrong.push(difference(None, rows.len().to_string(), offered[0].len().to_string()));
                 continue;
             }
             let offered = offered.concat();
-            let mut values = rows.iter().flat_map(|row| row.split(',').enumerate());
-            let unknown = values.find(|(at, value)| offered.iter().all(|row| row.split(',').nth(*at) != Some(value)));
-            if let Some((at, value)) = unknown {
-                let (key, value) = (readable(key), readable(value));
-                let right = readable(offered[0].split(',').nth(at).unwrap());
-                wrong.push(format!("in ({key}) `{}` is {value} in the place of {right}", self.columns[at]));
+            for (at, value) in rows.iter().flat_map(|row| row.split(',').enumerate()) {
+                if offered.iter().all(|row| row.split(',').nth(at) != Some(value)) {
+                    let right = readable(offered[0].split(',').nth(at).unwrap());
+                    wrong.push(difference(Some(self.columns[at].clone()), readable(value), right));
+                }
             }
         }
         wrong

@@ -14,13 +14,20 @@ use super::shapes::Shape;
 use super::shrink::shrink;
 use crate::support::{UsedClusters, incidents, lock};
 
-const OUTCOMES: [(Outcome, &str); 7] = [
+const OUTCOMES: [(Outcome, &str); 14] = [
+    (Outcome::Skipped, "skipped"),
     (Outcome::Run, "run"),
     (Outcome::Refused, "refused"),
     (Outcome::Undone, "undone"),
     (Outcome::Failed, "failed-alike"),
     (Outcome::ServerBug, "server-bug"),
+    (Outcome::Asked, "asked"),
+    (Outcome::Aborted, "aborted"),
+    (Outcome::Excused, "stated-limit"),
     (Outcome::Different, "DIFFERENT"),
+    (Outcome::Stopped, "STOPPED"),
+    (Outcome::Harmed, "NEXT-HARMS"),
+    (Outcome::Stranded, "NO-WAY-ON"),
     (Outcome::Broken, "BROKEN"),
 ];
 
@@ -67,7 +74,9 @@ impl Trial {
                         let clusters = UsedClusters;
                         let mut judge = Judge::default();
                         while let Some(seed) = next() {
-                            runtime.block_on(self.one(&mut judge, seed, &totals));
+                            if runtime.block_on(self.one(&mut judge, seed, &totals)) == Outcome::Skipped {
+                                lock(&seeds).end += 1;
+                            }
                         }
                         drop((judge, clusters));
                         lock(&totals).faults.extend(incidents::judge().err());
@@ -92,7 +101,7 @@ impl Trial {
         (recipe.case(), verdict, headings)
     }
 
-    async fn one(&self, judge: &mut Judge, seed: u64, totals: &Mutex<Totals>) {
+    async fn one(&self, judge: &mut Judge, seed: u64, totals: &Mutex<Totals>) -> Outcome {
         let begun = Instant::now();
         let (case, verdict, mut headings) = if let Some(generator) = self.generator {
             let case = generator(seed);
@@ -103,6 +112,7 @@ impl Trial {
         };
         let (outcome, seconds) = (verdict.outcome, begun.elapsed().as_secs_f64());
         headings.push("all".to_owned());
+        headings.extend(verdict.headings.iter().cloned());
         headings.extend(verdict.methods.iter().map(|method| format!("used {method}")));
         headings.extend((verdict.sent > 0).then(|| "with clients".into()));
         headings.extend(verdict.rejected.then(|| "with client errors".into()));
@@ -115,11 +125,15 @@ impl Trial {
             write!(line, " -- {}", self.save(seed, case, &verdict).display()).unwrap();
         }
         eprintln!("{line}");
+        if outcome == Outcome::Skipped {
+            return outcome;
+        }
         let mut totals = lock(totals);
         totals.faults.extend(fault.then_some(line));
         for heading in headings {
             *totals.counts.entry(heading).or_default().entry(outcome).or_default() += 1;
         }
+        outcome
     }
 
     fn save(&self, seed: u64, mut case: Case, verdict: &Verdict) -> PathBuf {
@@ -133,10 +147,11 @@ impl Trial {
 }
 
 impl Totals {
-    /// Of a hundred migrations, how many ran.
+    /// Of a hundred migrations, how many ran and left the same.
     pub fn percent_run(&self) -> usize {
-        let all = self.counts.get("all");
-        all.map_or(0, |all| 100 * all.get(&Outcome::Run).unwrap_or(&0) / all.values().sum::<usize>())
+        let Some(all) = self.counts.get("all") else { return 0 };
+        let ran: usize = [Outcome::Run, Outcome::Asked].iter().filter_map(|outcome| all.get(outcome)).sum();
+        100 * ran / all.values().sum::<usize>()
     }
 
     pub fn has_used(&self, method: &str) -> bool {
@@ -144,11 +159,13 @@ impl Totals {
     }
 
     pub fn table(&self) -> String {
-        let mut text = format!("{:20}{:>14}", "", "migrations");
-        text.extend(OUTCOMES.map(|(_, word)| format!("{word:>14}")));
+        let occurs = |outcome: &Outcome| self.counts.values().any(|counts| counts.contains_key(outcome));
+        let columns: Vec<_> = OUTCOMES.iter().filter(|(outcome, _)| occurs(outcome)).collect();
+        let mut text = format!("{:30}{:>14}", "", "migrations");
+        text.extend(columns.iter().map(|(_, word)| format!("{word:>14}")));
         for (heading, counts) in &self.counts {
-            write!(text, "\n{heading:20}{:14}", counts.values().sum::<usize>()).unwrap();
-            text.extend(OUTCOMES.map(|(outcome, _)| format!("{:14}", counts.get(&outcome).unwrap_or(&0))));
+            write!(text, "\n{heading:30}{:14}", counts.values().sum::<usize>()).unwrap();
+            text.extend(columns.iter().map(|(outcome, _)| format!("{:14}", counts.get(outcome).unwrap_or(&0))));
         }
         format!("{text}\n{} % ran\n", self.percent_run())
     }

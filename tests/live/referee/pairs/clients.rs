@@ -1,0 +1,92 @@
+//! The axis of what a client writes. No row is written twice, so each write can come before or after the migration by itself.
+
+use super::traits::{PLAIN, Trait};
+
+pub struct Client {
+    pub name: &'static str,
+    /// The statements of one round, each with its row. They hold the placeholders of `Combination::client_statements`.
+    pub statements: &'static [(&'static str, Row)],
+    /// What it needs of the table.
+    pub table: Trait,
+    pub manner: Manner,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub enum Manner {
+    Usual,
+    ChangesKeys,
+    /// Its writes reach `t` by a foreign key's cascade.
+    Cascades,
+    /// It reads `SELECT *`, and writes every column back.
+    SavesWholeRows,
+    /// It writes the source, and what the backfill would compute from that.
+    WritesBothAlike,
+}
+
+/// Which row a round takes. The table is loaded with the even numbers.
+#[derive(Clone, Copy)]
+pub enum Row {
+    Loaded,
+    /// The loaded row before that one: its parent, where the table refers to itself.
+    Neighbour,
+    /// A new one between two loaded rows.
+    Between,
+    /// A new one after all loaded rows.
+    Beyond,
+}
+
+impl Row {
+    /// Its number, as SQL. The first `rounds` rounds take different rows, scattered over the table.
+    pub fn number(self, rounds: usize) -> String {
+        // After `+` the round becomes a parameter of a prepared statement.
+        let scattered = |offset: u8| format!("((0 + {{n}}) * 131 % {rounds} * 4 + {offset})");
+        match self {
+            Self::Loaded => scattered(4),
+            Self::Neighbour => scattered(2),
+            Self::Between => scattered(1),
+            Self::Beyond => "(10000 + {n})".into(),
+        }
+    }
+}
+
+const NONE: Client = Client { name: "no-client", statements: &[], table: PLAIN, manner: Manner::Usual };
+const UPDATE: &str = "UPDATE t SET <write> WHERE <row>";
+const INSERT: &str = "INSERT INTO t (<columns>) VALUES (<values>)";
+const UPSERT: &str = "INSERT INTO t (<columns>) VALUES (<values>) ON DUPLICATE KEY UPDATE <write>";
+const REPLACE: &str = "REPLACE INTO t (<columns>) VALUES (<other values>)";
+/// It names the source, so it cannot count as coming after a migration that drops that.
+const DELETE: &str = "DELETE FROM t WHERE <row> AND src >= 0";
+
+#[rustfmt::skip]
+pub const CLIENTS: &[Client] = &[
+    NONE,
+    Client { name: "updates", statements: &[(UPDATE, Row::Loaded)], ..NONE },
+    Client { name: "inserts", statements: &[(INSERT, Row::Between), (INSERT, Row::Beyond)], ..NONE },
+    Client { name: "upserts", statements: &[(UPSERT, Row::Loaded), (UPSERT, Row::Between)], ..NONE },
+    Client { name: "replaces", statements: &[(REPLACE, Row::Loaded), (REPLACE, Row::Between)], ..NONE },
+    Client { name: "deletes", statements: &[(DELETE, Row::Neighbour)], ..NONE },
+    Client {
+        name: "changes-keys",
+        statements: &[("UPDATE t SET <other key> WHERE <row>", Row::Loaded)],
+        manner: Manner::ChangesKeys,
+        ..NONE
+    },
+    Client {
+        name: "deletes-parents",
+        statements: &[("DELETE FROM owner WHERE id = #", Row::Loaded)],
+        table: Trait {
+            first: "CREATE TABLE owner (id INT PRIMARY KEY); INSERT INTO owner SELECT seq FROM <numbers>",
+            columns: &[("owner", "INT", "IF(# % 4 = 0, #, NULL)")],
+            constraints: "CONSTRAINT t_owner FOREIGN KEY (owner) REFERENCES owner (id) <cascade>",
+            ..PLAIN
+        },
+        manner: Manner::Cascades,
+    },
+    Client { name: "saves-whole-rows", statements: &[(UPDATE, Row::Loaded)], manner: Manner::SavesWholeRows, ..NONE },
+    Client {
+        name: "writes-both-alike",
+        statements: &[("UPDATE t SET <write>, <alike> WHERE <row> -- counts as: UPDATE t SET <write> WHERE <row>", Row::Loaded)],
+        manner: Manner::WritesBothAlike,
+        ..NONE
+    },
+];

@@ -1,0 +1,109 @@
+//! The limits that `docs/concepts/guarantees.md` states, and what each excuses. None may excuse more than its words do.
+
+use std::collections::BTreeSet;
+
+use super::clients::Manner;
+use super::combination::Combination;
+use super::migrations::Kind;
+use crate::referee::case::Case;
+use crate::referee::snapshot::Difference;
+
+pub struct Limit {
+    pub name: &'static str,
+    /// Whether a combination is one of which the limit speaks. Its case then names the limit.
+    pub applies: fn(&Combination) -> bool,
+    excuses: Excuse,
+}
+
+enum Excuse {
+    /// A difference in a row that the client has written.
+    Row(fn(&Evidence<'_>, &Difference) -> bool),
+    /// A stop, by the error of the statement that has failed.
+    Stop(fn(&str) -> bool),
+}
+
+pub const LIMITS: &[Limit] = &[
+    // "Copies data by a backfill, and then drops the source: a write in between is lost [if] it runs under `schema migrate`."
+    Limit {
+        name: "migrate-drops-source",
+        applies: |it| it.is_migrate() && it.shape.kind == Kind::Move,
+        excuses: Excuse::Row(|evidence, row| evidence.lists("fills", row)),
+    },
+    // The same, if "it came from a foreign key's cascade, which fires no trigger, and no check could see it".
+    Limit {
+        name: "unchecked-cascade",
+        applies: |it| it.client.manner == Manner::Cascades && it.shape.kind == Kind::Move,
+        excuses: Excuse::Row(|evidence, row| evidence.plan_gives("backfill-unchecked") && evidence.lists("fills", row)),
+    },
+    // "Changes rows in chunks, and the primary key is a single number: the row may be skipped, or changed twice."
+    // Where a source goes, its watch holds the keys.
+    Limit {
+        name: "key-changed-in-chunks",
+        applies: |it| {
+            it.client.manner == Manner::ChangesKeys
+                && it.has_numeric_key()
+                && matches!(it.shape.kind, Kind::InPlace | Kind::Fill)
+        },
+        excuses: Excuse::Row(|evidence, _| evidence.was_chunked),
+    },
+    // A replay runs the table's own UPDATE triggers once more on a row that a client has written after its chunk.
+    Limit {
+        name: "replay-fires-triggers",
+        applies: |it| !it.all(|it| it.triggers_write).is_empty() && matches!(it.shape.kind, Kind::Move | Kind::Fill),
+        excuses: Excuse::Row(|evidence, row| {
+            evidence.plan_gives("backfill-replayed") && evidence.lists("triggers write", row) && row.is_surplus()
+        }),
+    },
+    // "Drops a foreign key or unique index, and adds it again: under `schema migrate`, a client can write an orphan."
+    Limit {
+        name: "migrate-key-gap",
+        applies: |it| it.is_migrate() && it.shape.sql.contains("<gap>"),
+        excuses: Excuse::Stop(|error| error.starts_with("ERROR 1452 ")),
+    },
+    // "Some checks can only run after earlier statements. If one fails, the run stops there." Under `migrate` that is all of them.
+    Limit {
+        name: "migrate-refuses-late",
+        applies: Combination::is_migrate,
+        excuses: Excuse::Stop(crate::referee::judge::is_refusal),
+    },
+];
+
+/// What is known of a run that has left other rows than the plain client.
+pub struct Evidence<'a> {
+    pub case: &'a Case,
+    /// The plans in the journal.
+    pub plans: &'a str,
+    pub was_chunked: bool,
+    /// The keys of the rows of `t` that the client's writes change.
+    pub written: BTreeSet<String>,
+}
+
+impl Evidence<'_> {
+    /// The limit that excuses a difference.
+    pub fn excuse(&self, row: &Difference) -> Option<&'static str> {
+        // The tables that a migration or a trigger fills have the key of `t` first.
+        let is_written = row.key_prefixes().any(|key| self.written.contains(key));
+        let excuses =
+            |limit: &&Limit| matches!(limit.excuses, Excuse::Row(excuses) if is_written && excuses(self, row));
+        named_by(self.case).find(excuses).map(|limit| limit.name)
+    }
+
+    fn plan_gives(&self, code: &str) -> bool {
+        self.plans.contains(&format!("\"{code}\""))
+    }
+
+    fn lists(&self, setting: &str, row: &Difference) -> bool {
+        row.is_in(&self.case.words(setting))
+    }
+}
+
+/// The limit that excuses a stop with this error.
+pub fn excuse_for_stop(case: &Case, error: &str) -> Option<&'static str> {
+    named_by(case)
+        .find(|limit| matches!(limit.excuses, Excuse::Stop(excuses) if excuses(error)))
+        .map(|limit| limit.name)
+}
+
+fn named_by(case: &Case) -> impl Iterator<Item = &'static Limit> {
+    LIMITS.iter().filter(|limit| case.all("limit").any(|name| name == limit.name))
+}

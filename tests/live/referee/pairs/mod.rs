@@ -1,0 +1,33 @@
+//! Faults lie in pairs: a migration and a trait of its table, or a trait and a client. So these cases cross them.
+//!
+//! Each axis is a table of data, in `migrations`, `traits`, `clients` and `settings`; the cause of a new fault gets a row there.
+//! `draw` picks the values of a seed, and `combination` makes their case. `operator` runs it and follows each `Next:`, in a
+//! fifth of the cases after a `fault`. `verdict` compares the end with the plain server, and only `limits` excuses a difference.
+
+mod clients;
+mod combination;
+mod draw;
+mod fault;
+mod limits;
+mod migrations;
+mod operator;
+mod settings;
+mod traits;
+mod verdict;
+
+use self::combination::Combination;
+pub use self::draw::a_block_has_every_pair;
+pub use self::verdict::play;
+use super::case::Case;
+
+pub fn case(seed: u64) -> Case {
+    draw::combination(seed).case(seed)
+}
+
+pub fn case_through_apply(seed: u64) -> Case {
+    Combination { door: "apply", ..draw::combination(seed) }.case(seed)
+}
+
+pub fn case_through_migrate(seed: u64) -> Case {
+    Combination { door: "migrate", ..draw::combination(seed) }.case(seed)
+}

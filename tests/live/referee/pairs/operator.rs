@@ -1,0 +1,203 @@
+//! Runs a migration as a person would, while the client writes: after a stop, does what the program says next.
+
+use std::path::Path;
+use std::process::Stdio;
+use std::time::Duration;
+
+use galera_schema::sandbox::Sandbox;
+use nix::sys::signal::kill;
+use nix::unistd::Pid;
+use tokio::io::{AsyncBufReadExt, BufReader};
+use tokio::process::Command;
+use tokio::sync::watch;
+
+use super::fault::Fault;
+use crate::referee::case::Case;
+use crate::referee::client::{self, Ledger, Order};
+use crate::referee::run::{arguments, workplace};
+use crate::referee::servers::Trouble;
+use crate::support::{self, Ran};
+
+/// Whoever needs more commands than this has no way on.
+const MOST_COMMANDS: usize = 6;
+/// How long the client writes beside a run that has stopped.
+const STANDSTILL: Duration = Duration::from_millis(250);
+const RECOMPUTE: &str = "--accept recompute-values";
+
+/// One start of the program.
+pub struct Attempt {
+    pub words: Vec<String>,
+    pub ran: Ran,
+    /// The case's fault has ended it.
+    pub was_hit: bool,
+}
+
+pub struct Story {
+    /// At least one.
+    pub attempts: Vec<Attempt>,
+    pub ledger: Ledger,
+}
+
+pub async fn operate(cluster: &Sandbox, case: &Case) -> Result<Story, Trouble> {
+    let (folder, first) = (workplace(cluster, case)?, arguments(case, "human"));
+    let habits = client::habits(&cluster.nodes()[0], case).await?;
+    let (order, orders) = watch::channel(Order::Wait);
+    let client = client::spawn(cluster, case, habits.clone(), orders)?;
+
+    let (mut attempts, mut fault) = (Vec::new(), case.get("fault").map(str::parse).transpose()?);
+    let mut next = Some(first.clone());
+    while let Some(words) = next.filter(|_| attempts.len() < MOST_COMMANDS) {
+        if attempts.len() == 1 && !case.client.is_empty() {
+            tokio::time::sleep(STANDSTILL).await;
+        }
+        let attempt = start(cluster, folder.path(), words, fault.take(), &order).await?;
+        next = attempt.next_words(&first).await?;
+        attempts.push(attempt);
+    }
+    order.send_replace(Order::Stop);
+    let ledger = client.await?;
+    habits.uninstall(&cluster.nodes()[0]).await?;
+    Ok(Story { attempts, ledger })
+}
+
+/// Runs the program to its end. The client begins with the first line of progress.
+async fn start(
+    cluster: &Sandbox,
+    folder: &Path,
+    words: Vec<String>,
+    fault: Option<Fault>,
+    order: &watch::Sender<Order>,
+) -> Result<Attempt, Trouble> {
+    let answer = folder.join("stdout");
+    let mut command = Command::from(support::program());
+    command.args(&words).current_dir(folder).env("MYSQL_HOME", cluster.nodes()[0].client_home());
+    // No line is folded.
+    command.env("COLUMNS", "5000").kill_on_drop(true);
+    let mut child =
+        command.stdin(Stdio::null()).stdout(std::fs::File::create(&answer)?).stderr(Stdio::piped()).spawn()?;
+    let pid = Pid::from_raw(child.id().ok_or("the program has no process")?.try_into()?);
+
+    let (mut stderr, mut steps, mut was_sent) = (String::new(), 0, false);
+    let mut lines = BufReader::new(child.stderr.take().unwrap()).split(b'\n');
+    while let Some(line) = lines.next_segment().await? {
+        let line = String::from_utf8_lossy(&line);
+        stderr.extend([&line, "\n"]);
+        // Warnings come before the run has begun, and look like its steps.
+        if progress(&line).is_some_and(|text| steps > 0 || run_id(text).is_some()) {
+            steps += 1;
+            order.send_if_modified(|order| std::mem::replace(order, Order::Write) != Order::Write);
+            if let Some(fault) = fault.filter(|fault| fault.step == steps) {
+                tokio::time::sleep(fault.delay).await;
+                // Nobody has waited for the process yet, so the id is still its own.
+                kill(pid, fault.signal)?;
+                was_sent = true;
+            }
+        }
+    }
+    let code = child.wait().await?.code().unwrap_or(-1);
+    let stdout = String::from_utf8_lossy(&std::fs::read(answer)?).into_owned();
+    Ok(Attempt { words, ran: Ran { code, stdout, stderr }, was_hit: was_sent && code != 0 })
+}
+
+/// The text of a line such as `0.05 s  n1  out of rotation`.
+fn progress(line: &str) -> Option<&str> {
+    let (seconds, text) = line.trim_start().split_once(" s  ")?;
+    seconds.parse::<f64>().is_ok().then_some(text)
+}
+
+fn run_id(progress: &str) -> Option<&str> {
+    Some(progress.strip_prefix("apply ")?.split_once(':')?.0)
+}
+
+impl Attempt {
+    pub fn is(&self, command: &str) -> bool {
+        self.words[0] == command
+    }
+
+    pub fn says(&self, words: &str) -> bool {
+        self.ran.stderr.contains(words) || self.ran.stdout.contains(words)
+    }
+
+    /// It has stopped to ask whether the values that clients have written stay.
+    pub fn asks(&self) -> bool {
+        self.ran.code == 6 && self.says(&format!("schema resume {RECOMPUTE}"))
+    }
+
+    /// The error at which the client under `migrate` has stopped.
+    pub fn error(&self) -> Option<&str> {
+        self.ran.stderr.lines().find(|line| line.starts_with("ERROR "))
+    }
+
+    /// What a person types next. `first` is the command that runs the migration.
+    async fn next_words(&self, first: &[String]) -> Result<Option<Vec<String>>, Trouble> {
+        let words = |line: &str| Some(line.split(' ').map(String::from).collect());
+        let under_migrate = first[0] == "migrate";
+        Ok(match self.ran.code {
+            // `resume` finishes one statement, and the tool must send the others.
+            0 if under_migrate && self.is("resume") => Some(first.to_vec()),
+            0 => None,
+            _ if self.asks() => words(&format!("resume --yes {RECOMPUTE}")),
+            // A killed program says nothing, and `migrate` only points to `schema status`.
+            code if self.was_hit && (code == -1 || under_migrate) => words("resume --yes"),
+            5 if self.was_hit => Some(first.to_vec()),
+            _ if self.says("Next: schema ") => self.advice().await?,
+            _ => None,
+        })
+    }
+
+    /// The arguments of its `Next:`, unless that command only looks.
+    async fn advice(&self) -> Result<Option<Vec<String>>, Trouble> {
+        let split = format!("printf '%s\\0' {}", self.ran.next_command());
+        let output = Command::new("sh").args(["-c", &split]).output().await?;
+        let mut words: Vec<String> =
+            String::from_utf8(output.stdout)?.split_terminator('\0').skip(1).map(String::from).collect();
+        let has = |word: &str| words.iter().any(|it| it == word);
+        if has("--dry-run") || !["resume", "abort", "apply", "migrate"].into_iter().any(has) {
+            return Ok(None);
+        }
+        if !has("--yes") {
+            words.insert(1, "--yes".into());
+        }
+        Ok(Some(words))
+    }
+
+    /// Its exit code and why, in one line.
+    pub fn ending(&self) -> String {
+        let Ran { code, stdout, stderr } = &self.ran;
+        let last_words = |text: &str, from: &str| text.rfind(from).map(|at| text[at..].to_owned());
+        let why = (self.error().map(String::from))
+            .or_else(|| {
+                ["Stopped", "Failed", "schema: "].iter().find_map(|from| last_words(&format!("{stdout}{stderr}"), from))
+            })
+            .filter(|_| *code > 0 && !self.was_hit);
+        let why = why
+            .map_or(String::new(), |why| format!(" ({:.400})", why.split_whitespace().collect::<Vec<_>>().join(" ")));
+        format!("{}: exit {code}{why}", self.words[0])
+    }
+}
+
+impl Story {
+    pub fn last(&self) -> &Attempt {
+        &self.attempts[self.attempts.len() - 1]
+    }
+
+    pub fn says(&self, words: &str) -> bool {
+        self.attempts.iter().any(|attempt| attempt.says(words))
+    }
+
+    pub fn run_ids(&self) -> impl Iterator<Item = &str> {
+        self.attempts.iter().flat_map(|attempt| attempt.ran.stderr.lines()).filter_map(progress).filter_map(run_id)
+    }
+
+    pub fn endings(&self) -> String {
+        self.attempts.iter().map(Attempt::ending).collect::<Vec<_>>().join(", ")
+    }
+
+    /// All that was typed and printed.
+    pub fn transcript(&self) -> String {
+        let one = |Attempt { words, ran, .. }: &Attempt| {
+            format!("$ schema {}\n{}{}exit {}\n", words.join(" "), ran.stderr, ran.stdout, ran.code)
+        };
+        self.attempts.iter().map(one).collect()
+    }
+}

@@ -1,0 +1,44 @@
+//! The axes of how a migration is run: session settings, policy and door.
+
+pub struct Session {
+    pub name: &'static str,
+    /// What the migration begins with, after SET.
+    pub migration: &'static str,
+    /// The same for each connection of the client.
+    pub client: &'static str,
+}
+
+const USUAL: Session = Session { name: "usual-session", migration: "", client: "" };
+
+pub const SESSIONS: &[Session] = &[
+    USUAL,
+    Session { name: "client-zone", client: "time_zone = '+05:30'", ..USUAL },
+    Session { name: "migration-zone", migration: "time_zone = '-03:00'", ..USUAL },
+    Session { name: "lenient-client", client: "sql_mode = ''", ..USUAL },
+    Session { name: "lenient-migration", migration: "sql_mode = ''", ..USUAL },
+    Session {
+        name: "ansi-migration",
+        migration: "sql_mode = 'ANSI_QUOTES,PIPES_AS_CONCAT,STRICT_ALL_TABLES'",
+        ..USUAL
+    },
+    Session { name: "read-committed", client: "SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED", ..USUAL },
+    Session { name: "serializable", client: "SESSION TRANSACTION ISOLATION LEVEL SERIALIZABLE", ..USUAL },
+];
+
+pub struct Policy {
+    pub name: &'static str,
+    pub lines: &'static [&'static str],
+    pub rows: usize,
+}
+
+/// Under this limit little goes in TOI, and a change of more than 1,000 rows is chunked.
+const TINY_STALL: &str = "max_stall = \"1ms\"";
+
+pub const POLICIES: &[Policy] = &[
+    Policy { name: "default-policy", lines: &[], rows: 400 },
+    Policy { name: "online", lines: &[TINY_STALL], rows: 400 },
+    Policy { name: "chunks", lines: &[TINY_STALL], rows: 1200 },
+    Policy { name: "chunks-without-roll", lines: &[TINY_STALL, "forbid = [\"rsu\"]"], rows: 1200 },
+];
+
+pub const DOORS: &[&str] = &["apply", "migrate"];

@@ -1,0 +1,253 @@
+//! The verdict on a case that is followed to its end: how did the commands end, and what have they left?
+
+use std::collections::BTreeSet;
+
+use futures_util::future::try_join_all;
+use galera_schema::sandbox::Node;
+use mysql_async::prelude::Queryable;
+
+use super::limits::{Evidence, excuse_for_stop};
+use super::operator::{Attempt, Story, operate};
+use crate::referee::case::Case;
+use crate::referee::client::Ledger;
+use crate::referee::judge::{Outcome, Verdict, explain, is_idle, is_refusal, lines_before, nodes_unlike};
+use crate::referee::run::abort;
+use crate::referee::servers::{DATABASE, Servers, Trouble, last_line, load, mariadb, session};
+use crate::referee::snapshot::{Difference, Snapshot};
+use crate::referee::twin::Twin;
+
+/// What `resume` says if clients have written past a fence, and the backfill cannot be replayed.
+const WRITTEN_PAST_FENCE: &str = "while the run stood still";
+/// Errors that `docs/troubleshooting/errors.md` gives clients beside any migration, with words of their message.
+const STATED_ERRORS: [(u16, &str); 2] = [(1020, "Record has changed"), (1064, "has an error in its body")];
+
+/// Methods, by what the plans in the journal or the program's lines say.
+const PLANNED: [(&str, &str); 3] =
+    [("new-column", "galera_schema_new_"), ("replay", "\"backfill-replayed\""), ("fence", "\"writes-fenced\"")];
+const PRINTED: [(&str, &str); 5] = [
+    ("toi", "all   answered in"),
+    ("rsu", "out of rotation"),
+    ("guards", "refuse what only one of the two schemas"),
+    ("shadow-table", "between the table and its copy"),
+    ("parts", " chunks"),
+];
+
+pub async fn play(servers: &Servers, case: &Case) -> Result<Verdict, Trouble> {
+    if let Some(error) = rejection(servers, case).await? {
+        return Ok(Verdict::new(Outcome::Skipped, error));
+    }
+    let first = &servers.cluster.nodes()[0];
+    load(first, &case.tables).await?;
+    let story = operate(&servers.cluster, case).await?;
+
+    let ids = story.run_ids().map(|id| format!("'{id}'")).collect::<Vec<_>>().join(", ");
+    let plans = if ids.is_empty() { String::new() } else { plans(first, &ids).await? };
+    let planned = PLANNED.iter().filter(|(_, sign)| plans.contains(sign));
+    let printed = PRINTED.iter().filter(|(_, sign)| story.attempts.iter().any(|it| it.ran.stderr.contains(sign)));
+    let methods: BTreeSet<_> = planned.chain(printed).map(|(method, _)| *method).collect();
+
+    let hearing = Hearing { servers, case, story: &story, plans: &plans, was_chunked: methods.contains("parts") };
+    let mut verdict = hearing.verdict().await?;
+    if story.attempts.len() > 1 || (story.last().ran.code != 0 && !ids.is_empty()) {
+        verdict.text = [verdict.text, story.endings()].join("; ").trim_start_matches("; ").into();
+        // The journal would take the next case for a corrected file, or for the tool's second start.
+        verdict.spoilt = verdict.spoilt || !(abort(&servers.cluster).await? && is_idle(servers).await);
+    }
+    verdict.headings.push(format!("door {}", story.attempts[0].words[0]));
+    verdict.headings.extend(story.attempts[0].was_hit.then(|| "with a fault".into()));
+    Ok(Verdict {
+        methods,
+        code: Some(story.last().ran.code),
+        sent: story.ledger.sent,
+        rejected: !story.ledger.errors.is_empty(),
+        output: story.transcript(),
+        ..verdict
+    })
+}
+
+/// The plans of these runs, as the journal holds them.
+async fn plans(node: &Node, ids: &str) -> Result<String, Trouble> {
+    let mut conn = session(node).await?;
+    let plans: Vec<String> = conn.query(format!("SELECT plan FROM galera_schema.run WHERE id IN ({ids})")).await?;
+    conn.disconnect().await?;
+    Ok(plans.concat())
+}
+
+/// Why the plain server does not take the tables, a round of the client, or the migration.
+async fn rejection(servers: &Servers, case: &Case) -> Result<Option<String>, Trouble> {
+    let round = case.client.iter().map(|line| format!("{};\n", Ledger::counted(line).replace("{n}", "1")));
+    load(servers.plain(), "").await?;
+    let ran =
+        mariadb(servers.plain(), &format!("{}{}{}", case.tables, round.collect::<String>(), case.migration)).await?;
+    Ok((ran.code != 0).then(|| last_line(&ran.stderr).to_owned()))
+}
+
+/// How the commands have ended.
+enum End {
+    /// The migration has run.
+    Done,
+    /// A statement was refused, or has failed as a limit says. These lines have run before it.
+    Declined {
+        ran: String,
+        limit: Option<&'static str>,
+    },
+    /// `resume` could not go on after the fault, as specified, and `abort` has ended the run.
+    Aborted,
+    /// The first command has failed, and has undone its work.
+    Undone,
+    Stranded,
+}
+
+/// How the cluster compares with the plain server.
+#[derive(Default)]
+struct Findings {
+    faults: Vec<String>,
+    /// The limits that excuse all other differences.
+    limits: BTreeSet<&'static str>,
+}
+
+struct Hearing<'a> {
+    servers: &'a Servers,
+    case: &'a Case,
+    story: &'a Story,
+    plans: &'a str,
+    was_chunked: bool,
+}
+
+impl Hearing<'_> {
+    async fn verdict(&self) -> Result<Verdict, Trouble> {
+        let (nodes, ignored) = (self.servers.cluster.nodes(), self.case.words("ignore"));
+        let end = self.end();
+        if matches!(end, End::Stranded) {
+            return Ok(Verdict::new(Outcome::Stranded, String::new()));
+        }
+        let wrong = if self.story.attempts.len() == 1 { Outcome::Different } else { Outcome::Harmed };
+        let after =
+            try_join_all(nodes.iter().map(|node| Snapshot::with_surroundings(node, DATABASE, &ignored))).await?;
+        if let found @ [_, ..] = nodes_unlike(self.servers, &after).as_slice() {
+            return Ok(Verdict::spoilt(wrong, found.join("; ")));
+        }
+        let Findings { mut faults, mut limits } = match &end {
+            End::Declined { ran, .. } => self.compare(&after[0], ran).await?,
+            End::Aborted => self.compare_source(&after[0]).await?,
+            End::Undone => Findings::default(),
+            End::Done | End::Stranded => self.compare(&after[0], &self.case.migration).await?,
+        };
+        faults.extend(self.client_errors());
+        if let End::Declined { limit: Some(limit), .. } = end {
+            limits.insert(limit);
+        }
+        let earlier = &self.story.attempts[..self.story.attempts.len() - 1];
+        let outcome = match end {
+            _ if !faults.is_empty() => return Ok(Verdict::new(wrong, faults.join("; "))),
+            End::Undone => Outcome::Stopped,
+            _ if earlier.iter().any(|attempt| !self.may_end_so(attempt)) => Outcome::Stopped,
+            End::Aborted => Outcome::Aborted,
+            _ if !limits.is_empty() => Outcome::Excused,
+            End::Declined { .. } => return Ok(Verdict::new(Outcome::Refused, self.story.last().ending())),
+            _ if earlier.iter().any(Attempt::asks) => Outcome::Asked,
+            _ => Outcome::Run,
+        };
+        let headings = limits.iter().map(|limit| format!("limit {limit}")).collect();
+        Ok(Verdict { headings, ..Verdict::new(outcome, Vec::from_iter(limits).join(", ")) })
+    }
+
+    fn end(&self) -> End {
+        let (last, is_first) = (self.story.last(), self.story.attempts.len() == 1);
+        match last.ran.code {
+            0 if last.is("abort") && self.story.says(WRITTEN_PAST_FENCE) => End::Aborted,
+            0 if last.is("abort") => End::Stranded,
+            0 => End::Done,
+            2..=4 if is_first && last.is("apply") => End::Declined { ran: String::new(), limit: None },
+            5 if is_first => End::Undone,
+            _ => last.error().and_then(|error| self.declined(error)).unwrap_or(End::Stranded),
+        }
+    }
+
+    /// The end of `migrate` at this error of its client.
+    fn declined(&self, error: &str) -> Option<End> {
+        let ran = lines_before(self.case, error)?;
+        if is_refusal(error) && ran.lines().all(|line| line.starts_with("SET ")) {
+            return Some(End::Declined { ran, limit: None });
+        }
+        Some(End::Declined { ran, limit: Some(excuse_for_stop(self.case, error)?) })
+    }
+
+    /// Whether a command that another has followed was right to end as it did.
+    fn may_end_so(&self, attempt: &Attempt) -> bool {
+        let after_fault = self.story.attempts[0].was_hit;
+        attempt.ran.code == 0
+            || attempt.was_hit
+            || (attempt.asks() && self.case.get("client saves").is_some())
+            || (after_fault && attempt.ran.code == 6 && attempt.says(WRITTEN_PAST_FENCE))
+            // `migrate` can only ask about a statement by refusing it. Its `Next:` holds the answer.
+            || attempt.error().is_some_and(|error| error.contains("needs your answer"))
+    }
+
+    fn client_errors(&self) -> impl Iterator<Item = String> {
+        let is_right = |code: u16, text: &str| {
+            self.case.words("client may get").contains(&code.to_string().as_str())
+                || self.plans.contains(&format!("error {code}"))
+                || STATED_ERRORS.iter().any(|(stated, words)| *stated == code && text.contains(words))
+        };
+        let wrong = self.story.ledger.errors.iter().filter(move |(code, text)| !is_right(**code, text));
+        wrong.map(|(code, text)| format!("client got {code}: {text}"))
+    }
+
+    /// Compares with the plain client, which has run `migration`.
+    async fn compare(&self, ours: &Snapshot, migration: &str) -> Result<Findings, Trouble> {
+        let (twins, found) =
+            explain(self.servers, self.case, &self.story.ledger, migration, &(ours, Vec::new())).await?;
+        if found.is_empty() || found.iter().any(|text| !text.starts_with("rows of ")) {
+            return Ok(Findings { faults: found, ..Findings::default() });
+        }
+        let (untouched, written) = (self.twin("", "", "").await?, self.twin("", &self.writes(), "").await?);
+        let written = written.zip(untouched).map(|(written, untouched)| written.differences(&[&untouched]));
+        let written = written.into_iter().flatten().filter(|row| row.table == "t").map(|row| row.key).collect();
+        let evidence = Evidence { case: self.case, plans: self.plans, was_chunked: self.was_chunked, written };
+
+        let (mut limits, mut unexcused) = (BTreeSet::new(), Vec::new());
+        for row in ours.differences(&twins.iter().map(|twin| &twin.snapshot).collect::<Vec<_>>()) {
+            match evidence.excuse(&row) {
+                Some(limit) => drop(limits.insert(limit)),
+                None => unexcused.push(row),
+            }
+        }
+        Ok(Findings { faults: summary(&unexcused), limits })
+    }
+
+    /// After `abort` any number of statements may have run, the last in part. Apart from what they fill, `t` must hold each write.
+    async fn compare_source(&self, ours: &Snapshot) -> Result<Findings, Trouble> {
+        let (migration, writes) = (&self.case.migration, self.writes());
+        let mut twins = Vec::new();
+        for (end, _) in migration.match_indices('\n') {
+            twins.extend(self.twin("", &writes, &migration[..end]).await?);
+            twins.extend(self.twin(&migration[..end], &writes, "").await?);
+        }
+        twins.retain(|twin| twin.columns_of("t") == ours.columns_of("t"));
+        let mut filled = [self.case.words("fills"), self.case.words("triggers write")].concat();
+        filled.retain(|name| *name != "t");
+        let mut rows = ours.differences(&twins.iter().collect::<Vec<_>>());
+        rows.retain(|row| row.table == "t" && !row.is_in(&filled));
+
+        let mut faults = summary(&rows);
+        faults.extend(twins.is_empty().then(|| "definition of t: no statement leaves these columns".into()));
+        let triggers = ours.names().filter(|name| name.starts_with("trigger galera_schema_"));
+        faults.extend(triggers.map(|name| format!("definition of {name}: it is left over")));
+        Ok(Findings { faults, ..Findings::default() })
+    }
+
+    fn writes(&self) -> String {
+        self.story.ledger.script(self.case, false)
+    }
+
+    async fn twin(&self, first: &str, writes: &str, rest: &str) -> Result<Option<Snapshot>, Trouble> {
+        Ok(Twin::make(self.servers.plain(), self.case, first, writes, rest).await?.map(|twin| twin.snapshot))
+    }
+}
+
+/// One line for each table.
+fn summary(rows: &[Difference]) -> Vec<String> {
+    let line = |rows: &[Difference]| format!("rows of {}: {} differences; {}", rows[0].table, rows.len(), rows[0]);
+    rows.chunk_by(|one, other| one.table == other.table).map(line).collect()
+}
