@@ -42,11 +42,11 @@
 //! | `follow` | `next`: each `Next:` is followed to the end, and `pairs` judges. Only such a case has the settings below |
 //! | `fault` | `SIGKILL 20 ms after step 3`, or `SIGTERM`: a step is a line of progress |
 //! | `limit` | a limit of `pairs/limits.rs` that may excuse a difference |
-//! | `fills`, `triggers write` | what its backfills, and the table's UPDATE triggers write, as `table` or `table.column` |
+//! | `fills`, `stamps`, `triggers write` | what its backfills, ON UPDATE, and the table's UPDATE triggers write, as `table` or `table.column` |
 
 use std::fmt;
 
-const SETTINGS: [&str; 29] = [
+const SETTINGS: [&str; 30] = [
     "tables",
     "expect",
     "tier",
@@ -75,6 +75,7 @@ const SETTINGS: [&str; 29] = [
     "fault",
     "limit",
     "fills",
+    "stamps",
     "triggers write",
 ];
 

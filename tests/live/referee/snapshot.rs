@@ -34,7 +34,7 @@ pub struct Difference {
     /// The values of the primary key; without one, of the whole row.
     pub key: String,
     /// `None` where the number of rows differs.
-    column: Option<String>,
+    pub column: Option<String>,
     ours: String,
     right: String,
 }

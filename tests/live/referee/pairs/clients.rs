@@ -54,8 +54,7 @@ const UPDATE: &str = "UPDATE t SET <write> WHERE <row>";
 const INSERT: &str = "INSERT INTO t (<columns>) VALUES (<values>)";
 const UPSERT: &str = "INSERT INTO t (<columns>) VALUES (<values>) ON DUPLICATE KEY UPDATE <write>";
 const REPLACE: &str = "REPLACE INTO t (<columns>) VALUES (<other values>)";
-/// It names the source, so it cannot count as coming after a migration that drops that.
-const DELETE: &str = "DELETE FROM t WHERE <row> AND src >= 0";
+const DELETE: &str = "DELETE FROM t WHERE <row><only before>";
 
 #[rustfmt::skip]
 pub const CLIENTS: &[Client] = &[

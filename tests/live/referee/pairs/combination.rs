@@ -58,6 +58,7 @@ impl Combination {
         settings.extend(fault.map(|fault| ("fault", fault.to_string())));
         settings.extend([
             ("ignore", self.all(|it| it.ignore).join(" ")),
+            ("stamps", self.all(|it| it.stamp).join(" ")),
             ("fills", self.shape.fills.into()),
             ("triggers write", self.all(|it| it.triggers_write).join(" ")),
         ]);
@@ -126,8 +127,8 @@ impl Combination {
                 parts.extend(["<reference columns>".into(), foreign_key(child)]);
                 let parent = list(self.key(), |(name, _, value)| format!("t_{name} = {}", at(value, "(qty - 2)")));
                 // An assignment keeps ON UPDATE from setting the column.
-                let stamps = self.columns().into_iter().filter(|(_, kind, _)| kind.contains("ON UPDATE"));
-                let kept = stamps.map(|(name, ..)| format!(", {name} = {name}")).collect::<Vec<_>>().concat();
+                let kept =
+                    self.all(|it| it.stamp).iter().map(|it| format!(", {it} = {it}")).collect::<Vec<_>>().concat();
                 linked.push(format!("UPDATE t SET {parent}{kept} WHERE qty % 4 = 0"));
             } else {
                 let key = foreign_key(child);
@@ -193,6 +194,9 @@ impl Combination {
 
     fn client_statements(&self) -> Vec<String> {
         let written = self.written();
+        // A DELETE that names the source cannot count as coming after its drop, so a copy that outlives its row shows. But
+        // it may come after its row's chunk, and what a trigger has written then stays.
+        let only_before = if self.all(|it| it.triggers_write).is_empty() { " AND src >= 0" } else { "" };
         let statement = |sql: &str, number: String| {
             let key_is = |number: &str| list(self.key(), |(name, _, value)| format!("{name} = {}", at(value, number)));
             let row_is = self.key().iter().map(|(name, _, value)| format!("{name} = {}", at(value, &number)));
@@ -202,6 +206,7 @@ impl Combination {
             let texts = [
                 ("#", number.clone()),
                 ("<write>", self.shape.write.into()),
+                ("<only before>", only_before.into()),
                 ("<alike>", self.shape.alike.into()),
                 ("<row>", row_is.collect::<Vec<_>>().join(" AND ")),
                 ("<other key>", key_is(&mirrored)),
@@ -215,9 +220,12 @@ impl Combination {
 
     fn client_settings(&self) -> [(&'static str, String); 7] {
         let manner = self.client.manner;
-        // Both name a new column, which is not there from the start, or not yet on every node.
-        let unknown_column =
-            if matches!(manner, Manner::WritesBothAlike | Manner::SavesWholeRows) { "1054" } else { "" };
+        // Two clients name a new column, which is not there from the start, or not yet on every node.
+        let errors = match manner {
+            Manner::WritesBothAlike => [self.shape.errors, "1054"].join(" "),
+            Manner::SavesWholeRows => [self.shape.errors, "1054", self.shape.stale_errors].join(" "),
+            _ => self.shape.errors.into(),
+        };
         [
             ("client habit", self.habit.name().into()),
             ("client session", self.session.client.into()),
@@ -225,7 +233,7 @@ impl Combination {
             ("client rounds", self.rounds().to_string()),
             ("client reconnects after", "300".into()),
             ("client twin", "between".into()),
-            ("client may get", format!("{} {unknown_column}", self.shape.errors).trim().into()),
+            ("client may get", errors.trim().into()),
         ]
     }
 }

@@ -27,7 +27,7 @@ pub const LIMITS: &[Limit] = &[
     Limit {
         name: "migrate-drops-source",
         applies: |it| it.is_migrate() && it.shape.kind == Kind::Move,
-        excuses: Excuse::Row(|evidence, row| evidence.lists("fills", row)),
+        excuses: Excuse::Row(|evidence, row| row.is_in(&written_by_backfill(evidence.case))),
     },
     // The same, if "it came from a foreign key's cascade, which fires no trigger, and no check could see it".
     Limit {
@@ -95,6 +95,11 @@ impl Evidence<'_> {
     fn lists(&self, setting: &str, row: &Difference) -> bool {
         row.is_in(&self.case.words(setting))
     }
+}
+
+/// The columns and tables that differ in a row which the backfill has missed.
+pub fn written_by_backfill(case: &Case) -> Vec<&str> {
+    ["fills", "stamps", "triggers write"].into_iter().flat_map(|setting| case.words(setting)).collect()
 }
 
 /// The limit that excuses a stop with this error.

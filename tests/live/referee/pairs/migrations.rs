@@ -17,6 +17,8 @@ pub struct Shape {
     pub write: &'static str,
     /// The errors of client statements that are not valid after it.
     pub errors: &'static str,
+    /// The errors of a client that writes back what it has read a moment ago.
+    pub stale_errors: &'static str,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -40,6 +42,7 @@ const DEFINITION: Shape = Shape {
     alike: "",
     write: "src = src + 251",
     errors: "",
+    stale_errors: "",
 };
 const IN_PLACE: Shape = Shape { kind: Kind::InPlace, ..DEFINITION };
 const MOVE: Shape = Shape { kind: Kind::Move, errors: "1054", ..DEFINITION };
@@ -117,6 +120,7 @@ pub const SHAPES: &[Shape] = &[
               ALTER TABLE t ADD CONSTRAINT t_author FOREIGN KEY (author) REFERENCES author (id) ON DELETE SET NULL; \
               DELETE FROM author WHERE id % 10 = 6; <drop>",
         fills: "t.author",
+        stale_errors: "1452",
         ..MOVE
     },
     Shape {
@@ -168,6 +172,8 @@ pub const SHAPES: &[Shape] = &[
         sql: "ALTER TABLE t ADD cents BIGINT; UPDATE t SET cents = src * 100 WHERE cents IS NULL; \
               ALTER TABLE t MODIFY cents BIGINT NOT NULL",
         kind: Kind::Fill,
+        // The source stays, so nothing promises that `cents` follows it.
+        write: "name = CONCAT(name, '.')",
         errors: "1048 1364",
         ..TO_CENTS
     },

@@ -19,7 +19,7 @@ use crate::referee::servers::Trouble;
 use crate::support::{self, Ran};
 
 /// Whoever needs more commands than this has no way on.
-const MOST_COMMANDS: usize = 6;
+const MOST_COMMANDS: usize = 5;
 /// How long the client writes beside a run that has stopped.
 const STANDSTILL: Duration = Duration::from_millis(250);
 const RECOMPUTE: &str = "--accept recompute-values";
@@ -190,7 +190,9 @@ impl Story {
     }
 
     pub fn endings(&self) -> String {
-        self.attempts.iter().map(Attempt::ending).collect::<Vec<_>>().join(", ")
+        let mut endings: Vec<String> = self.attempts.iter().map(Attempt::ending).collect();
+        endings.dedup();
+        endings.join(", ")
     }
 
     /// All that was typed and printed.

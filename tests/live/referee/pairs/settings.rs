@@ -37,6 +37,7 @@ const TINY_STALL: &str = "max_stall = \"1ms\"";
 pub const POLICIES: &[Policy] = &[
     Policy { name: "default-policy", lines: &[], rows: 400 },
     Policy { name: "online", lines: &[TINY_STALL], rows: 400 },
+    Policy { name: "online-without-copy", lines: &[TINY_STALL, "forbid = [\"shadow-table\", \"pt-osc\"]"], rows: 400 },
     Policy { name: "chunks", lines: &[TINY_STALL], rows: 1200 },
     Policy { name: "chunks-without-roll", lines: &[TINY_STALL, "forbid = [\"rsu\"]"], rows: 1200 },
 ];

@@ -34,6 +34,8 @@ pub struct Trait {
     pub release: &'static str,
     /// The columns and tables that its UPDATE triggers write.
     pub triggers_write: &'static str,
+    /// Its column with ON UPDATE.
+    pub stamp: &'static str,
     /// Each UPDATE changes `src`, whoever sends it.
     pub assigns_source: bool,
     /// Columns that differ by nature.
@@ -52,6 +54,7 @@ pub const PLAIN: Trait = Trait {
     condition: "",
     release: "",
     triggers_write: "",
+    stamp: "",
     assigns_source: false,
     ignore: "",
 };
@@ -65,8 +68,8 @@ const UPDATED: &[Column] = &[(
 #[rustfmt::skip]
 pub const TRAITS: &[Trait] = &[
     PLAIN,
-    Trait { name: "on-update", columns: UPDATED, ..PLAIN },
-    Trait { name: "on-update-read", columns: UPDATED, condition: "updated < '2021-01-01'", ..PLAIN },
+    Trait { name: "on-update", columns: UPDATED, stamp: "t.updated", ..PLAIN },
+    Trait { name: "on-update-read", columns: UPDATED, stamp: "t.updated", condition: "updated < '2021-01-01'", ..PLAIN },
     Trait {
         name: "idle-trigger",
         then: "CREATE TRIGGER noted AFTER UPDATE ON t FOR EACH ROW SET @noted = 1",

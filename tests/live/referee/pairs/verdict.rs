@@ -1,12 +1,12 @@
 //! The verdict on a case that is followed to its end: how did the commands end, and what have they left?
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::try_join_all;
 use galera_schema::sandbox::Node;
 use mysql_async::prelude::Queryable;
 
-use super::limits::{Evidence, excuse_for_stop};
+use super::limits::{Evidence, excuse_for_stop, written_by_backfill};
 use super::operator::{Attempt, Story, operate};
 use crate::referee::case::Case;
 use crate::referee::client::Ledger;
@@ -54,6 +54,7 @@ pub async fn play(servers: &Servers, case: &Case) -> Result<Verdict, Trouble> {
         verdict.spoilt = verdict.spoilt || !(abort(&servers.cluster).await? && is_idle(servers).await);
     }
     verdict.headings.push(format!("door {}", story.attempts[0].words[0]));
+    verdict.headings.extend((!story.ledger.writes.is_empty()).then(|| "with writes".into()));
     verdict.headings.extend(story.attempts[0].was_hit.then(|| "with a fault".into()));
     Ok(Verdict {
         methods,
@@ -225,7 +226,7 @@ impl Hearing<'_> {
             twins.extend(self.twin(&migration[..end], &writes, "").await?);
         }
         twins.retain(|twin| twin.columns_of("t") == ours.columns_of("t"));
-        let mut filled = [self.case.words("fills"), self.case.words("triggers write")].concat();
+        let mut filled = written_by_backfill(self.case);
         filled.retain(|name| *name != "t");
         let mut rows = ours.differences(&twins.iter().collect::<Vec<_>>());
         rows.retain(|row| row.table == "t" && !row.is_in(&filled));
@@ -246,8 +247,11 @@ impl Hearing<'_> {
     }
 }
 
-/// One line for each table.
+/// One line for each column, and for each table with too many or too few rows.
 fn summary(rows: &[Difference]) -> Vec<String> {
-    let line = |rows: &[Difference]| format!("rows of {}: {} differences; {}", rows[0].table, rows.len(), rows[0]);
-    rows.chunk_by(|one, other| one.table == other.table).map(line).collect()
+    let mut places: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for row in rows {
+        places.entry((&row.table, &row.column)).or_default().push(row);
+    }
+    places.values().map(|rows| format!("rows of {}: {} differ; {}", rows[0].table, rows.len(), rows[0])).collect()
 }
