@@ -40,13 +40,14 @@
 //! | `client may get` | errors that are right |
 //! | `server loses rows of` | a table of which the plain server is known to lose rows: more rows there count as its bug |
 //! | `follow` | `next`: each `Next:` is followed to the end, and `pairs` judges. Only such a case has the settings below |
+//! | `seems large` | a table whose statistics claim two million rows |
 //! | `fault` | `SIGKILL 20 ms after step 3`, or `SIGTERM`: a step is a line of progress |
 //! | `limit` | a limit of `pairs/limits.rs` that may excuse a difference |
 //! | `fills`, `stamps`, `triggers write` | what its backfills, ON UPDATE, and the table's UPDATE triggers write, as `table` or `table.column` |
 
 use std::fmt;
 
-const SETTINGS: [&str; 30] = [
+const SETTINGS: [&str; 31] = [
     "tables",
     "expect",
     "tier",
@@ -72,6 +73,7 @@ const SETTINGS: [&str; 30] = [
     "client may get",
     "server loses rows of",
     "follow",
+    "seems large",
     "fault",
     "limit",
     "fills",

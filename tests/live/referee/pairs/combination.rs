@@ -54,6 +54,7 @@ impl Combination {
         let mut settings = vec![("expect", "run".to_owned()), ("follow", "next".into())];
         settings.extend(self.policy.lines.iter().map(|line| ("policy", (*line).to_owned())));
         settings.extend(self.is_migrate().then(|| ("through", self.door.to_owned())));
+        settings.extend(self.policy.seems_large.then(|| ("seems large", "t".into())));
         let fault = Fault::draw(seed, migration.lines().filter(|line| !line.starts_with("SET ")).count());
         settings.extend(fault.map(|fault| ("fault", fault.to_string())));
         settings.extend([
@@ -118,6 +119,7 @@ impl Combination {
         parts.push("PRIMARY KEY (<key>)".into());
         parts.extend(self.all(|it| it.constraints).into_iter().map(String::from));
         let mut options = self.all(|it| it.options);
+        options.extend(self.policy.seems_large.then_some("STATS_AUTO_RECALC = 0"));
         options.sort_by_key(|option| option.starts_with("PARTITION"));
         let charset = options.iter().find(|option| option.starts_with("CHARSET")).unwrap_or(&"");
 
@@ -138,10 +140,12 @@ impl Combination {
         }
         let create = format!("CREATE TABLE t ({}) {}", parts.join(", "), options.join(" "));
         let fill = format!("INSERT INTO t (<columns>) SELECT {} FROM <numbers>", values(&self.written(), "seq"));
-        let linked = linked.iter().map(String::as_str).collect();
-        self.script(
-            &[self.all(|it| it.first), vec![&create, &fill], linked, self.all(|it| it.then)].concat().join("; "),
-        )
+        let mut statements = self.all(|it| it.first);
+        statements.extend([&create, &fill].into_iter().chain(&linked).map(String::as_str));
+        statements.extend(self.all(|it| it.then));
+        // Claiming a size renames the table on the nodes, which respells its triggers. The plain server needs the same.
+        statements.extend(self.policy.seems_large.then_some("RENAME TABLE t TO away, away TO t"));
+        self.script(&statements.join("; "))
     }
 
     fn migration(&self) -> String {

@@ -44,7 +44,10 @@ pub const LIMITS: &[Limit] = &[
                 && it.has_numeric_key()
                 && matches!(it.shape.kind, Kind::InPlace | Kind::Fill)
         },
-        excuses: Excuse::Row(|evidence, _| evidence.was_chunked),
+        excuses: Excuse::Row(|evidence, row| {
+            let is_lost = row.column.is_none() && !row.is_surplus() && !evidence.lists("triggers write", row);
+            evidence.was_chunked && !is_lost
+        }),
     },
     // A replay runs the table's own UPDATE triggers once more on a row that a client has written after its chunk.
     Limit {

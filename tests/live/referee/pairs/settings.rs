@@ -29,17 +29,21 @@ pub struct Policy {
     pub name: &'static str,
     pub lines: &'static [&'static str],
     pub rows: usize,
+    /// The statistics claim millions of rows. Only then does a plan replay a move, or a backfill beside the table's triggers.
+    pub seems_large: bool,
 }
 
+const DEFAULT: Policy = Policy { name: "default-policy", lines: &[], rows: 400, seems_large: false };
 /// Under this limit little goes in TOI, and a change of more than 1,000 rows is chunked.
 const TINY_STALL: &str = "max_stall = \"1ms\"";
 
 pub const POLICIES: &[Policy] = &[
-    Policy { name: "default-policy", lines: &[], rows: 400 },
-    Policy { name: "online", lines: &[TINY_STALL], rows: 400 },
-    Policy { name: "online-without-copy", lines: &[TINY_STALL, "forbid = [\"shadow-table\", \"pt-osc\"]"], rows: 400 },
-    Policy { name: "chunks", lines: &[TINY_STALL], rows: 1200 },
-    Policy { name: "chunks-without-roll", lines: &[TINY_STALL, "forbid = [\"rsu\"]"], rows: 1200 },
+    DEFAULT,
+    Policy { name: "large", rows: 1200, seems_large: true, ..DEFAULT },
+    Policy { name: "online", lines: &[TINY_STALL], ..DEFAULT },
+    Policy { name: "online-without-copy", lines: &[TINY_STALL, "forbid = [\"pt-osc\"]"], ..DEFAULT },
+    Policy { name: "chunks", lines: &[TINY_STALL], rows: 1200, ..DEFAULT },
+    Policy { name: "large-without-roll", lines: &[TINY_STALL, "forbid = [\"rsu\"]"], rows: 1200, seems_large: true },
 ];
 
 pub const DOORS: &[&str] = &["apply", "migrate"];

@@ -15,6 +15,10 @@ use crate::referee::run::abort;
 use crate::referee::servers::{DATABASE, Servers, Trouble, last_line, load, mariadb, session};
 use crate::referee::snapshot::{Difference, Snapshot};
 use crate::referee::twin::Twin;
+use crate::support::statistics::claim_size;
+
+const CLAIMED_ROWS: u64 = 2_000_000;
+const CLAIMED_PAGES: u64 = 10_000;
 
 /// What `resume` says if clients have written past a fence, and the backfill cannot be replayed.
 const WRITTEN_PAST_FENCE: &str = "while the run stood still";
@@ -38,6 +42,9 @@ pub async fn play(servers: &Servers, case: &Case) -> Result<Verdict, Trouble> {
     }
     let first = &servers.cluster.nodes()[0];
     load(first, &case.tables).await?;
+    if let Some(table) = case.get("seems large") {
+        claim_size(&servers.cluster, DATABASE, table, CLAIMED_ROWS, CLAIMED_PAGES).await?;
+    }
     let story = operate(&servers.cluster, case).await?;
 
     let ids = story.run_ids().map(|id| format!("'{id}'")).collect::<Vec<_>>().join(", ");
