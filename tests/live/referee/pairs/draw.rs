@@ -16,7 +16,7 @@ use super::traits::TRAITS;
 use crate::referee::shapes::Dice;
 use crate::support::lock;
 
-/// More than the pairs of the two longest axes.
+/// Enough for every pair of the two longest axes.
 const BLOCK: u64 = 1000;
 const CANDIDATES: usize = 40;
 

@@ -71,7 +71,7 @@ async fn start(
     let answer = folder.join("stdout");
     let mut command = Command::from(support::program());
     command.args(&words).current_dir(folder).env("MYSQL_HOME", cluster.nodes()[0].client_home());
-    // No line is folded.
+    // A folded `Next:` or error would be cut short.
     command.env("COLUMNS", "5000").kill_on_drop(true);
     let mut child =
         command.stdin(Stdio::null()).stdout(std::fs::File::create(&answer)?).stderr(Stdio::piped()).spawn()?;
@@ -105,6 +105,10 @@ fn progress(line: &str) -> Option<&str> {
     seconds.parse::<f64>().is_ok().then_some(text)
 }
 
+fn unfolded(text: &str) -> String {
+    text.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
 fn run_id(progress: &str) -> Option<&str> {
     Some(progress.strip_prefix("apply ")?.split_once(':')?.0)
 }
@@ -115,7 +119,7 @@ impl Attempt {
     }
 
     pub fn says(&self, words: &str) -> bool {
-        self.ran.stderr.contains(words) || self.ran.stdout.contains(words)
+        [&self.ran.stderr, &self.ran.stdout].into_iter().any(|text| unfolded(text).contains(words))
     }
 
     /// It has stopped to ask whether the values that clients have written stay.
@@ -164,14 +168,13 @@ impl Attempt {
     /// Its exit code and why, in one line.
     pub fn ending(&self) -> String {
         let Ran { code, stdout, stderr } = &self.ran;
-        let last_words = |text: &str, from: &str| text.rfind(from).map(|at| text[at..].to_owned());
-        let why = (self.error().map(String::from))
-            .or_else(|| {
-                ["Stopped", "Failed", "schema: "].iter().find_map(|from| last_words(&format!("{stdout}{stderr}"), from))
-            })
-            .filter(|_| *code > 0 && !self.was_hit);
-        let why = why
-            .map_or(String::new(), |why| format!(" ({:.400})", why.split_whitespace().collect::<Vec<_>>().join(" ")));
+        let said = format!("{stdout}{stderr}");
+        let last_words =
+            ["Stopped", "Failed", "schema: "].iter().find_map(|word| said.rfind(word)).map(|at| &said[at..]);
+        let why = match self.error().or(last_words) {
+            Some(why) if *code > 0 && !self.was_hit => format!(" ({:.400})", unfolded(why)),
+            _ => String::new(),
+        };
         format!("{}: exit {code}{why}", self.words[0])
     }
 }

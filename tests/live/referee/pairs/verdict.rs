@@ -54,7 +54,9 @@ pub async fn play(servers: &Servers, case: &Case) -> Result<Verdict, Trouble> {
     let methods: BTreeSet<_> = planned.chain(printed).map(|(method, _)| *method).collect();
 
     let hearing = Hearing { servers, case, story: &story, plans: &plans, was_chunked: methods.contains("parts") };
-    let mut verdict = hearing.verdict().await?;
+    // The run may be open, and the next case would be refused for that.
+    let mut verdict =
+        hearing.verdict().await.unwrap_or_else(|trouble| Verdict::spoilt(Outcome::Broken, trouble.to_string()));
     if story.attempts.len() > 1 || (story.last().ran.code != 0 && !ids.is_empty()) {
         verdict.text = [verdict.text, story.endings()].join("; ").trim_start_matches("; ").into();
         // The journal would take the next case for a corrected file, or for the tool's second start.
@@ -166,7 +168,7 @@ impl Hearing<'_> {
             0 if last.is("abort") && self.story.says(WRITTEN_PAST_FENCE) => End::Aborted,
             0 if last.is("abort") => End::Stranded,
             0 => End::Done,
-            2..=4 if is_first && last.is("apply") => End::Declined { ran: String::new(), limit: None },
+            3 | 4 if is_first && last.is("apply") => End::Declined { ran: String::new(), limit: None },
             5 if is_first => End::Undone,
             _ => last.error().and_then(|error| self.declined(error)).unwrap_or(End::Stranded),
         }
