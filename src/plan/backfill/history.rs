@@ -521,6 +521,44 @@ mod tests {
     }
 
     #[test]
+    fn a_replay_ends_before_the_migration_itself_changes_what_it_reads_or_fills() {
+        const STAMP: &str = "ALTER TABLE t MODIFY n TIMESTAMP NULL ON UPDATE NOW()";
+        const TRIGGER: &str = "CREATE TRIGGER r BEFORE UPDATE ON t FOR EACH ROW SET NEW.n = OLD.n + 1";
+        const KEY: &str = "ALTER TABLE t ADD FOREIGN KEY (n) REFERENCES a (id) ON DELETE SET NULL ON UPDATE CASCADE";
+        for (before, rows, expected) in [
+            (STAMP, "UPDATE t SET new = old", "replay t 3-4 x1"),
+            (STAMP, "UPDATE t SET new = CONCAT(old, n)", "fence t 3-4"),
+            (STAMP, "UPDATE t SET new = CONCAT(old, n), n = n", "replay t 3-4 x1"),
+            (STAMP, "UPDATE t SET new = CONCAT(old, n), n = n; UPDATE t SET slug = new", "fence t 3-5"),
+            (STAMP, "UPDATE t SET new = CONCAT(old, n), n = n; UPDATE t SET name = 1", "replay t 3-4 x1, fence t 4-5"),
+            (TRIGGER, "UPDATE t SET new = old", "replay t 3-4 x1"),
+            (TRIGGER, "UPDATE t SET new = CONCAT(old, n)", "fence t 3-4"),
+            (KEY, "UPDATE t SET new = CONCAT(old, n); DELETE FROM a", "replay t 3-4 x1, fence t 4-5"),
+            (KEY, "UPDATE t SET new = CONCAT(old, n); UPDATE a SET id = -id", "replay t 3-4 x1, fence t 4-5"),
+            (KEY, "UPDATE t SET new = CONCAT(old, n); UPDATE a SET town = ''", "replay t 3-5 x1"),
+            ("DO 0", "UPDATE t SET new = old; INSERT INTO t (id) VALUES (1)", "replay t 3-4 x1, fence t 4-5"),
+            ("BEGIN", "UPDATE t SET new = old; INSERT INTO t (id) VALUES (1); COMMIT", "fence t 3-6"),
+            ("INSERT INTO t (id) VALUES (1)", "UPDATE t SET new = old", "replay t 3-4 x1"),
+            ("INSERT INTO t (id, new) VALUES (1, 'own')", "UPDATE t SET new = old WHERE new IS NULL", "fence t 3-4"),
+            (
+                "DO 0",
+                "UPDATE t SET new = IFNULL(old, DEFAULT(new)); ALTER TABLE t ALTER new SET DEFAULT ''",
+                "replay t 3-4 x2, fence t 4-5",
+            ),
+        ] {
+            assert_eq!(watched(&format!("{before}; {rows}; ALTER TABLE t DROP old")), expected, "{before}; {rows}");
+        }
+    }
+
+    #[test]
+    fn the_key_that_chunks_follow_is_held_also_in_another_table_than_the_source() {
+        assert_eq!(
+            watched("UPDATE t JOIN a ON a.of = t.id SET t.name = a.town; DROP TABLE a"),
+            "fence t 2-2, fence a 2-3"
+        );
+    }
+
+    #[test]
     fn moved_columns_are_replayed_where_their_copies_can_be_found() {
         for (keys, rows, expected) in [
             ("KEY (t)", "SELECT id, old FROM t WHERE old <> ''", "replay t 3-4 x1"),

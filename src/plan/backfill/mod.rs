@@ -13,7 +13,7 @@
 //! parse one of these, it counts the whole database. It creates no triggers where no write can be lost: for example, when the
 //! updated table itself is dropped, or a second UPDATE sets the same columns.
 //!
-//! The fence on a column rejects only writes that store something in it. An INSERT that leaves it at its default passes, and may
+//! The fence on a column rejects only writes that store something in it, or change the key. An INSERT that leaves it at its default passes, and may
 //! miss the last replay. Its row is then what the same INSERT gives after the DROP.
 //!
 //! # Filling under an old name

@@ -44,7 +44,7 @@ pub(super) fn rows_differ(watch: &Watch, conflicts: &[Conflict], bypass: Option<
 /// Writes have happened that no replay can make up for. `what` is a sentence on them.
 fn writes_missed(what: &str) -> Answer {
     let text = format!(
-        "{what} The run has destroyed nothing since. End it with `schema abort`, bring those writes over, and apply the rest. If you \
+        "{what} End the run with `schema abort`, bring those writes over, and apply the rest. If you \
          have brought them over already, or can do without them: `schema resume --accept {COPIED_MEANWHILE}`."
     );
     stop(WayOn::Abort, failed(text))
@@ -60,14 +60,14 @@ pub(super) fn written_while_stopped(Watch { table, from, .. }: &Watch, writes: u
 pub(super) fn written_past_fence(Watch { table, from, .. }: &Watch, rows: u64) -> Answer {
     writes_missed(&format!(
         "{rows} row(s) of {table} were written past the run's triggers, for example by a foreign key's cascade. So the backfill of \
-         statement {from} is out of date there."
+         statement {from} is out of date there. Its source is untouched."
     ))
 }
 
 pub(super) fn triggers_bypassed(Watch { table, from, .. }: &Watch, how: &str) -> Answer {
     writes_missed(&format!(
         "Writes to {table} may have gone past the run's triggers, because {how}. The backfill of statement {from} cannot be computed \
-         again, so nothing shows whether it is out of date."
+         again, so nothing shows whether it is out of date. Its source is untouched."
     ))
 }
 
