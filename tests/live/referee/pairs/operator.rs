@@ -96,7 +96,9 @@ async fn start(
     }
     let code = child.wait().await?.code().unwrap_or(-1);
     let stdout = String::from_utf8_lossy(&std::fs::read(answer)?).into_owned();
-    Ok(Attempt { words, ran: Ran { code, stdout, stderr }, was_hit: was_sent && code != 0 })
+    // A signal that comes while the run stops for another reason must not excuse that stop.
+    let was_hit = was_sent && code != 0 && (code == -1 || stdout.contains("SIGTERM") || stderr.contains("SIGTERM"));
+    Ok(Attempt { words, ran: Ran { code, stdout, stderr }, was_hit })
 }
 
 /// The text of a line such as `0.05 s  n1  out of rotation`.

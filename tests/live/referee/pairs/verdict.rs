@@ -101,7 +101,7 @@ enum End {
         ran: String,
         limit: Option<&'static str>,
     },
-    /// `resume` could not go on after the fault, as specified, and `abort` has ended the run.
+    /// The program has advised `abort`, and that has ended the run.
     Aborted,
     /// The first command has failed, and has undone its work.
     Undone,
@@ -152,7 +152,8 @@ impl Hearing<'_> {
             _ if !faults.is_empty() => return Ok(Verdict::new(wrong, faults.join("; "))),
             End::Undone => Outcome::Stopped,
             _ if earlier.iter().any(|attempt| !self.may_end_so(attempt)) => Outcome::Stopped,
-            End::Aborted => Outcome::Aborted,
+            End::Aborted if self.story.says(WRITTEN_PAST_FENCE) => Outcome::Aborted,
+            End::Aborted => Outcome::Stranded,
             _ if !limits.is_empty() => Outcome::Excused,
             End::Declined { .. } => return Ok(Verdict::new(Outcome::Refused, self.story.last().ending())),
             _ if earlier.iter().any(Attempt::asks) => Outcome::Asked,
@@ -165,8 +166,7 @@ impl Hearing<'_> {
     fn end(&self) -> End {
         let (last, is_first) = (self.story.last(), self.story.attempts.len() == 1);
         match last.ran.code {
-            0 if last.is("abort") && self.story.says(WRITTEN_PAST_FENCE) => End::Aborted,
-            0 if last.is("abort") => End::Stranded,
+            0 if last.is("abort") => End::Aborted,
             0 => End::Done,
             3 | 4 if is_first && last.is("apply") => End::Declined { ran: String::new(), limit: None },
             5 if is_first => End::Undone,
