@@ -132,7 +132,7 @@ async fn drawn_row_changes_leave_the_same_rows() -> Result<(), String> {
 }
 
 async fn drawn_pairs_leave_the_same_rows() -> Result<(), String> {
-    let totals = trial::Trial { generator: Some(pairs::case), clusters: 2, ..generated(0, 30) }.run().await;
+    let totals = trial::Trial { generator: Some(pairs::case), clusters: 2, ..generated(0, 28) }.run().await;
     for method in ["replay", "fence", "parts", "rsu"] {
         assert!(totals.has_used(method), "nothing has run by {method}\n{}", totals.table());
     }

@@ -22,6 +22,10 @@ use crate::support::{self, Ran};
 const MOST_COMMANDS: usize = 5;
 /// How long the client writes beside a run that has stopped.
 const STANDSTILL: Duration = Duration::from_millis(250);
+/// In the place of an exit code, which a killed process lacks.
+const KILLED: i32 = -1;
+/// The exit code of `migrate` when SIGTERM has ended its command.
+const TERMINATED: i32 = 143;
 const RECOMPUTE: &str = "--accept recompute-values";
 
 /// One start of the program.
@@ -94,10 +98,11 @@ async fn start(
             }
         }
     }
-    let code = child.wait().await?.code().unwrap_or(-1);
+    let code = child.wait().await?.code().unwrap_or(KILLED);
     let stdout = String::from_utf8_lossy(&std::fs::read(answer)?).into_owned();
     // A signal that comes while the run stops for another reason must not excuse that stop.
-    let was_hit = was_sent && code != 0 && (code == -1 || stdout.contains("SIGTERM") || stderr.contains("SIGTERM"));
+    let is_signal = [KILLED, TERMINATED].contains(&code) || stdout.contains("SIGTERM") || stderr.contains("SIGTERM");
+    let was_hit = was_sent && code != 0 && is_signal;
     Ok(Attempt { words, ran: Ran { code, stdout, stderr }, was_hit })
 }
 
@@ -144,7 +149,7 @@ impl Attempt {
             0 => None,
             _ if self.asks() => words(&format!("resume --yes {RECOMPUTE}")),
             // A killed program says nothing, and `migrate` only points to `schema status`.
-            code if self.was_hit && (code == -1 || under_migrate) => words("resume --yes"),
+            code if self.was_hit && (code == KILLED || under_migrate) => words("resume --yes"),
             5 if self.was_hit => Some(first.to_vec()),
             _ if self.says("Next: schema ") => self.advice().await?,
             _ => None,
