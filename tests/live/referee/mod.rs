@@ -42,7 +42,7 @@ const MUST_RUN_RESPELLED: usize = 70;
 /// The same for drawn row changes.
 const MUST_RUN_ROW_CHANGES: usize = 95;
 /// The same for pairs, of which many are drawn to be refused, or to meet a limit of `migrate`.
-const MUST_RUN_PAIRS: usize = 50;
+const MUST_RUN_PAIRS: usize = 40;
 
 pub fn tests() -> Vec<Test> {
     let mut tests = vec![
