@@ -57,6 +57,21 @@ pub const LIMITS: &[Limit] = &[
             evidence.plan_gives("backfill-replayed") && evidence.lists("triggers write", row) && row.is_surplus()
         }),
     },
+    // A backfill skips a row whose new columns a client has written, so the table's UPDATE triggers run once less on it.
+    Limit {
+        name: "backfill-skips-row",
+        applies: |it| it.client.manner == Manner::WritesBothAlike && !it.all(|it| it.triggers_write).is_empty(),
+        excuses: Excuse::Row(|evidence, row| evidence.lists("triggers write", row) && !row.is_surplus()),
+    },
+    // A large backfill of a new column under an old name is not fenced. What a client computes from that column meanwhile is wrong.
+    Limit {
+        name: "old-name-not-fenced",
+        applies: |it| it.shape.name == "name-taken-over" && it.policy.seems_large,
+        excuses: Excuse::Row(|evidence, row| {
+            evidence.plans.contains("What they compute from it until then is wrong")
+                && row.is_in(&written_by_backfill(evidence.case))
+        }),
+    },
     // "Drops a foreign key or unique index, and adds it again: under `schema migrate`, a client can write an orphan."
     Limit {
         name: "migrate-key-gap",
