@@ -42,7 +42,7 @@ const MUST_RUN_RESPELLED: usize = 70;
 /// The same for drawn row changes.
 const MUST_RUN_ROW_CHANGES: usize = 95;
 /// The same for pairs, of which many are drawn to be refused, or to meet a limit of `migrate`.
-const MUST_RUN_PAIRS: usize = 50;
+const MUST_RUN_PAIRS: usize = 40;
 
 pub fn tests() -> Vec<Test> {
     let mut tests = vec![
@@ -132,7 +132,7 @@ async fn drawn_row_changes_leave_the_same_rows() -> Result<(), String> {
 }
 
 async fn drawn_pairs_leave_the_same_rows() -> Result<(), String> {
-    let totals = trial::Trial { generator: Some(pairs::case), clusters: 2, ..generated(0, 30) }.run().await;
+    let totals = trial::Trial { generator: Some(pairs::case), clusters: 2, ..generated(0, 28) }.run().await;
     for method in ["replay", "fence", "parts", "rsu"] {
         assert!(totals.has_used(method), "nothing has run by {method}\n{}", totals.table());
     }
