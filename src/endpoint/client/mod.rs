@@ -633,8 +633,9 @@ impl Client {
         let mut backend = self.backend.lock().await;
         // The engine has answered with any conflict that the client's transaction has lost.
         backend.take_abort();
-        // A schema change commits, also one that then fails. Not so if the server could not read it.
-        let has_committed = !of_rows && !backend.is_in_transaction() && !answer.has_lost_conflict();
+        // A schema change commits, also one that then fails, unless the server could not read it or the commit lost a conflict.
+        let has_committed =
+            !of_rows && (answer.error.is_none() || !backend.is_in_transaction() && !answer.has_lost_conflict());
         if let Some(charset) = &charset {
             backend.ask(&format!("SET SESSION character_set_client = {charset}")).await?;
         }
@@ -752,8 +753,8 @@ impl Client {
     async fn end_transaction(&mut self, end: End) {
         let status = self.backend.lock().await.status();
         let ended = self.transaction.close(status);
-        self.record_writes(ended.writes, end).await;
-        self.end_early_commits(ended.early_commits, end).await;
+        // Both requests go out at once: the client may have its answer already, and exit.
+        tokio::join!(biased; self.record_writes(ended.writes, end), self.end_early_commits(ended.early_commits, end));
     }
 
     /// Relays a statement whose answer is not read here.

@@ -248,7 +248,7 @@ impl Client {
     }
 
     /// Has the engine record what the transaction has written, now that it has ended.
-    pub(super) async fn record_writes(&mut self, writes: Vec<Write>, end: End) {
+    pub(super) async fn record_writes(&self, writes: Vec<Write>, end: End) {
         let mut writes = self.with_database(writes);
         match end {
             End::Committed => {}

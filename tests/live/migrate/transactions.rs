@@ -268,7 +268,7 @@ async fn every_kind_of_commit_settles_the_rows() -> Result<(), Error> {
     let commits = [
         &["COMMIT"][..],
         &[ADD_ONE, "COMMIT AND CHAIN"],
-        &["SET AUTOCOMMIT = 1"],
+        &["INSERT INTO u (id) VALUES (1)", "SET AUTOCOMMIT = 1"],
         &["START TRANSACTION"],
         &["ALTER TABLE u ADD added INT"],
         &["LOCK TABLES u READ"],

@@ -66,7 +66,7 @@ fn page(forecast: &Forecast, terms: &Terms, seen: &Seen, code: i32) -> String {
     );
     section("These need your answer:", forecast.questions.iter().map(ToString::to_string).collect());
     section(
-        "These have run before. Answer each with `--accept run-again@ID` or `--accept pass-over@ID`:",
+        "These have run before, or would change rows twice. Answer each with `--accept run-again@ID` or `--accept pass-over@ID`:",
         forecast.doubts.iter().map(ToString::to_string).collect(),
     );
     section(
