@@ -4,10 +4,12 @@
 //! transaction: a repetition would rest on reads that the server has aborted, and a commit would take a savepoint away.
 //!
 //! Under `autocommit = 0` a large first statement is still chunked, or every backfill of Django, Alembic and Liquibase would stall
-//! the cluster. That is an [`EarlyCommit`].
+//! the cluster. So is one on many rows that has lost a conflict: beside busy clients it could never finish as one transaction.
+//! Either is an [`EarlyCommit`].
 
 use super::classify::Intent;
 use super::replay::{Doubt, EarlyCommit, Write};
+use crate::plan::{MAX_ROWS_PER_TRANSACTION, MIN_CHUNK_ROWS};
 
 /// What the server has last said of a session. Drivers have many ways to set `autocommit`, and all of them show here.
 #[derive(Clone, Copy, Debug)]
@@ -21,8 +23,8 @@ pub(super) struct Status {
 pub(super) struct RowChange {
     /// It needs what only the client's session has, such as its table locks.
     pub(super) needs_own_session: bool,
-    /// It is too large for one write set, and may run in chunks.
-    pub(super) is_large: bool,
+    /// How many rows it is expected to examine; 0 where that is not known, or it cannot run in chunks.
+    pub(super) rows: u64,
 }
 
 /// How a row change runs.
@@ -30,7 +32,7 @@ pub(super) struct RowChange {
 pub(super) enum Handling {
     /// Once, in the client's session. The client gets the server's answer, also error 1213.
     Pass,
-    /// It is the whole transaction, so it may be repeated after a conflict.
+    /// Nothing came before it in its transaction, so the engine may repeat it after a conflict.
     Repeat,
     /// The engine runs it in chunks, each of which commits.
     Chunk,
@@ -70,9 +72,9 @@ impl Transaction {
     pub(super) fn decide(&self, change: RowChange, autocommit: bool) -> Handling {
         if change.needs_own_session || !self.is_untouched() {
             Handling::Pass
-        } else if change.is_large {
+        } else if change.rows > MAX_ROWS_PER_TRANSACTION {
             Handling::Chunk
-        } else if autocommit {
+        } else if autocommit || change.rows > MIN_CHUNK_ROWS {
             Handling::Repeat
         } else {
             Handling::Pass
@@ -133,8 +135,8 @@ mod tests {
     use crate::endpoint::classify::{classify, may_read_rows};
     use crate::sql::{Dialect, ServerVersion};
 
-    const SMALL: RowChange = RowChange { needs_own_session: false, is_large: false };
-    const LARGE: RowChange = RowChange { is_large: true, ..SMALL };
+    const SMALL: RowChange = RowChange { needs_own_session: false, rows: 1 };
+    const LARGE: RowChange = RowChange { rows: u64::MAX, ..SMALL };
 
     /// Runs statements, each with whether the server reports a transaction after it. Returns also how the last one has ended it.
     fn after(autocommit: bool, statements: &[(&str, bool)]) -> (Transaction, Option<End>) {
@@ -171,6 +173,13 @@ mod tests {
             let decided = [SMALL, LARGE].map(|change| transaction.decide(change, autocommit));
             assert_eq!(decided, [small, large], "{autocommit} {before:?}");
         }
+    }
+
+    #[test]
+    fn a_first_statement_on_many_rows_is_repeated_also_without_autocommit() {
+        let many = RowChange { rows: 20_000, ..SMALL };
+        assert_eq!(Transaction::default().decide(many, false), Handling::Repeat);
+        assert_eq!(after(false, &[("SELECT n FROM t", true)]).0.decide(many, false), Handling::Pass);
     }
 
     #[test]

@@ -381,7 +381,7 @@ impl Client {
         if let Intent::Bulk(tables) = &asked {
             return self.run_bulk_change(part, tables, &command, number).await;
         }
-        let may_repeat = self.handling(part.is_utf8(), false).await == Handling::Repeat;
+        let may_repeat = self.handling(part.is_utf8(), 0).await == Handling::Repeat;
         if may_repeat && asked == Intent::Call && replaced.is_none() {
             let reply = self.run_change(part.text, true, number).await?;
             self.track_session_effects(part.text, &asked);

@@ -8,12 +8,11 @@ use crate::endpoint::backend::Reply;
 use crate::endpoint::classify::Intent;
 use crate::endpoint::response::Kind;
 use crate::endpoint::transaction::{Handling, RowChange};
-use crate::plan::MAX_ROWS_PER_TRANSACTION;
 
 impl Client {
-    /// How a row change runs if it comes now.
-    pub(super) async fn handling(&self, is_utf8: bool, is_large: bool) -> Handling {
-        let change = RowChange { needs_own_session: self.locks.is_some() || !is_utf8, is_large };
+    /// How a row change runs if it comes now, and examines so many rows.
+    pub(super) async fn handling(&self, is_utf8: bool, rows: u64) -> Handling {
+        let change = RowChange { needs_own_session: self.locks.is_some() || !is_utf8, rows };
         self.transaction.decide(change, self.backend.lock().await.status().autocommit)
     }
 
@@ -26,27 +25,25 @@ impl Client {
         number: &mut u8,
     ) -> io::Result<Reply> {
         // The size costs a round trip, so it is asked for only where it can matter.
-        let is_large = self.transaction.is_untouched()
-            && part.is_utf8()
-            && self.expected_rows(part.text).await? > MAX_ROWS_PER_TRANSACTION
-            && self.is_for_any_session(part.text, tables).await?;
-        let handling = self.handling(part.is_utf8(), is_large).await;
-        if handling == Handling::Chunk {
-            return self.run_in_chunks(part.text, number).await;
+        let may_matter = self.transaction.is_untouched() && part.is_utf8();
+        let rows = if may_matter { self.expected_rows(part.text).await? } else { 0 };
+        let handling = self.handling(part.is_utf8(), rows).await;
+        if handling == Handling::Chunk && self.is_for_any_session(part.text, tables).await? {
+            return self.run_as_backfill(part.text, number).await;
         }
-        self.track_session_effects(part.text, &Intent::Rows);
         let reply = self.backend.lock().await.forward(command, Kind::Results).await?;
         if handling == Handling::Repeat
             && reply.has_lost_conflict()
             && self.is_for_any_session(part.text, tables).await?
         {
-            return self.run_change(part.text, true, number).await;
+            return self.run_as_backfill(part.text, number).await;
         }
+        self.track_session_effects(part.text, &Intent::Rows);
         Ok(reply)
     }
 
-    /// Hands a large statement to the engine, which may yet send it in the client's session.
-    async fn run_in_chunks(&mut self, text: &str, number: &mut u8) -> io::Result<Reply> {
+    /// Hands a statement to the engine, which may yet send it in the client's session.
+    async fn run_as_backfill(&mut self, text: &str, number: &mut u8) -> io::Result<Reply> {
         let mut reply = self.run_change(text, true, number).await?;
         if self.backend.lock().await.is_in_transaction() {
             self.transaction.note(&Intent::Rows, false);

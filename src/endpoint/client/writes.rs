@@ -124,7 +124,7 @@ impl Client {
         let may_commit_early = self.shared.throwaway.is_some()
             && matches!(asked, Intent::Bulk(_))
             && !self.backend.lock().await.autocommits()
-            && self.handling(true, true).await == Handling::Chunk;
+            && self.handling(true, u64::MAX).await == Handling::Chunk;
         Ok(Some(Expected { write, text: inner, verdict, after: self.transaction.writes.len(), may_commit_early }))
     }
 

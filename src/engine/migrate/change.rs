@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::early_commit::needs_chunks;
+use super::early_commit::is_chunkable;
 use super::question::{Question, statement_id};
 use super::record::Entry;
 use super::refusal::{self, ClientError, ErrorSource, RefusalKind};
@@ -305,7 +305,7 @@ impl Migration<'_> {
         let only_rows = planned.plan.passes.iter().all(|pass| pass.method == Method::Rows);
         if planned.plan.passes.is_empty()
             || !only_rows
-            || change.expects_rollback && !planned.plan.statements.iter().any(needs_chunks)
+            || change.expects_rollback && !planned.plan.statements.iter().any(is_chunkable)
             || planned.plan.refused().next().is_some()
             || planner::failure(&planned.findings).is_some()
             || account.check_privileges(&planned.plan).is_err()

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::change::read_session_and_commit;
 use super::doubt;
-use super::early_commit::{NO_ROLLBACK, needs_chunks};
+use super::early_commit::{NO_ROLLBACK, is_chunkable};
 use super::history::{CommandLine, History};
 use super::question::{Question, Terms, statement_id};
 use super::resent::Resent;
@@ -291,7 +291,8 @@ impl Forecast {
             let is_large = |one: &&PlannedStatement| one.rows().is_some_and(|rows| rows.large);
             let deletes = statements.iter().find_map(|one| one.deletes.as_ref());
             if deletes.is_some() || statements.iter().any(is_large) {
-                let commits_early = sent.may_commit_early && statements.iter().copied().any(needs_chunks);
+                let commits_early =
+                    sent.may_commit_early && statements.iter().any(|one| is_large(one) && is_chunkable(one));
                 let notes =
                     deletes.map(ToString::to_string).into_iter().chain(commits_early.then(|| NO_ROLLBACK.to_owned()));
                 let note: String = notes.map(|note| format!("\n{:21}{note}", "")).collect();

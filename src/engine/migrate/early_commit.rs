@@ -21,9 +21,9 @@ use crate::text::thousands;
 pub(super) const NO_ROLLBACK: &str =
     "It cannot be rolled back: each chunk commits, although the tool has turned autocommit off.";
 
-/// Whether a row change must run in chunks, and can. For no other is it worth taking the tool's rollback away.
-pub(super) fn needs_chunks(statement: &PlannedStatement) -> bool {
-    statement.rows().is_some_and(|rows| rows.large && rows.parts.is_some() && rows.whole.is_none())
+/// Whether a row change can run in chunks. For no other is it worth taking the tool's rollback away.
+pub(super) fn is_chunkable(statement: &PlannedStatement) -> bool {
+    statement.rows().is_some_and(|rows| rows.parts.is_some() && rows.whole.is_none())
 }
 
 /// Names the rows of an early commit that the tool has not committed.

@@ -14,8 +14,8 @@
 //!   cluster at commit. A backfill sees the tool's user variables, and answers with the server's row count, insert id, number
 //!   of warnings and first warning. It is not used where a trigger asks for `USER()`.
 //! - Under `autocommit = 0` such a backfill cannot be rolled back. `early_commit.rs` says so, and reports the rows that stay.
-//! - If a smaller one fails with 1213 and is the whole transaction, it is run as a backfill too. In any other transaction the tool
-//!   gets the error. `endpoint/transaction.rs` decides both.
+//! - If a smaller one fails with 1213 and nothing came before it in its transaction, it is run as a backfill too; under
+//!   `autocommit = 0` only above 1,000 rows. Otherwise the tool gets the error. `endpoint/transaction.rs` decides all this.
 //! - Outside of a transaction, `EXECUTE` of a row change and `CALL` of a procedure that only changes rows are tried again after
 //!   1213, up to 20 times. Not a procedure that commits, sets user variables, or may change over 50,000 rows.
 //! - A new table, and additions to it while it has at most 100 rows, are sent in TOI as they are. They get no rehearsal and no

@@ -273,6 +273,9 @@ async fn client(number: u64, opts: Opts, stop: &AtomicBool, writes: &Mutex<Write
     Ok(())
 }
 
+/// These fill their column in a transaction that they have begun. They can lose it to the clients, as without the endpoint.
+const FILL_AFTER_BEGIN: [&str; 3] = ["yoyo", "dbmate", "sql-migrate"];
+
 /// The changes that a framework has sent to a server: those of its first migration, and of the others.
 type Recorded = [NamedTempFile; 2];
 
@@ -308,9 +311,13 @@ async fn difference(
         left(sandbox, number, &name).await?;
     }
     let clients = Clients::start(sandbox, &name)?;
-    let command = command(true);
-    let all = tokio::task::spawn_blocking(move || ran(command)).await.unwrap();
+    let (first_start, second_start) = (command(true), command(true));
+    let mut all = tokio::task::spawn_blocking(move || ran(first_start)).await.unwrap();
     let writes = clients.stop().await;
+    let has_lost_conflict = [&all.stdout, &all.stderr].iter().any(|said| said.contains("Deadlock found"));
+    if files.is_none() && has_lost_conflict && FILL_AFTER_BEGIN.contains(&framework.name) {
+        all = ran(second_start);
+    }
     if all.code != 0 {
         return Ok(Some(format!("the later migrations: {}{}", all.stdout, all.stderr)));
     }

@@ -18,6 +18,7 @@ pub fn tests() -> Vec<Test> {
     vec![
         test!(Quick, a_conflict_in_a_transaction_reaches_the_tool),
         test!(Quick, only_a_whole_transaction_is_repeated),
+        test!(Quick, a_repetition_without_autocommit_is_an_early_commit),
         test!(Quick, a_savepoint_begins_a_transaction),
         test!(Quick, rows_that_a_rollback_leaves_are_named_and_not_changed_twice),
         test!(Full, every_end_without_a_commit_strands_the_rows),
@@ -141,10 +142,23 @@ async fn a_conflict_in_a_transaction_reaches_the_tool() -> Result<(), Error> {
     Ok(())
 }
 
-/// The statement locks the first row, and waits for the second. Meanwhile a client on another node writes the first.
-async fn only_a_whole_transaction_is_repeated() -> Result<(), Error> {
+/// Updates all rows of `t`. The statement locks the first row and waits for the second, while a client on another node writes the first.
+async fn lose_a_conflict(sandbox: &Sandbox, database: &str, tool: &mut Conn) -> Result<Option<u16>, Error> {
     const WAITS: &str =
         "SELECT 1 FROM information_schema.processlist WHERE info = 'UPDATE t SET v = v + 1' AND time_ms > 200";
+    let (own, other) = own_and_other_node(sandbox, tool).await;
+    let mut holder = own.connect().await?;
+    send(&mut holder, &["BEGIN", &format!("SELECT v FROM {database}.t WHERE id = 2 FOR UPDATE")]).await;
+    let conflict = async {
+        until("the statement waits", async || own.value(WAITS).await.unwrap().is_some()).await;
+        other.execute_in(database, "UPDATE t SET v = v + 100 WHERE id = 1").await.unwrap();
+        all_caught_up(sandbox).await;
+        send(&mut holder, &["ROLLBACK"]).await;
+    };
+    Ok(error_code(tokio::join!(tool.query_drop("UPDATE t SET v = v + 1"), conflict).0))
+}
+
+async fn only_a_whole_transaction_is_repeated() -> Result<(), Error> {
     let sandbox = shared().await;
     tables(&sandbox, "tx_whole", 2).await?;
     let deploy = Deploy::start(&sandbox, "tx_whole", &[]);
@@ -154,24 +168,25 @@ async fn only_a_whole_transaction_is_repeated() -> Result<(), Error> {
         ("BEGIN", Some(DEADLOCK), "0"),
         ("SET wsrep_retry_autocommit = 0", None, "1"),
     ] {
-        let mut tool = deploy.session(&[]).await;
-        let (own, other) = own_and_other_node(&sandbox, &mut tool).await;
-        let mut holder = own.connect().await?;
-        send(&mut holder, &["BEGIN", "SELECT v FROM tx_whole.t WHERE id = 2 FOR UPDATE"]).await;
-        send(&mut tool, &[begin]).await;
-        let conflict = async {
-            until("the statement waits", async || own.value(WAITS).await.unwrap().is_some()).await;
-            other.execute("UPDATE tx_whole.t SET v = v + 100 WHERE id = 1").await.unwrap();
-            all_caught_up(&sandbox).await;
-            send(&mut holder, &["ROLLBACK"]).await;
-        };
-        let (answer, ()) = tokio::join!(tool.query_drop("UPDATE t SET v = v + 1"), conflict);
-        assert_eq!(error_code(answer), error, "{begin}");
+        let mut tool = deploy.session(&[begin]).await;
+        assert_eq!(lose_a_conflict(&sandbox, "tx_whole", &mut tool).await?, error, "{begin}");
         send(&mut tool, &["ROLLBACK"]).await;
         assert_eq!(value(&sandbox, "SELECT v FROM tx_whole.t WHERE id = 2").await?, second_row, "{begin}");
     }
     let said = deploy.exit(0).expect_code(0).stderr;
     assert!(said.contains("2 rows changed"), "the engine has not repeated it: {said}");
+    Ok(())
+}
+
+/// Alembic's fill of a table that is not large, beside busy clients.
+async fn a_repetition_without_autocommit_is_an_early_commit() -> Result<(), Error> {
+    let sandbox = shared().await;
+    tables(&sandbox, "tx_many", 2_800).await?;
+    let deploy = Deploy::start(&sandbox, "tx_many", &[]);
+    let mut tool = deploy.session(&["SET AUTOCOMMIT = 0"]).await;
+    assert_eq!(lose_a_conflict(&sandbox, "tx_many", &mut tool).await?, None);
+    send(&mut tool, &["ROLLBACK"]).await;
+    assert_says(&deploy.exit(0).expect_code(7), &["It cannot be rolled back", STRANDED]);
     Ok(())
 }
 
