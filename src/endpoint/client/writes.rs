@@ -124,7 +124,7 @@ impl Client {
         let may_commit_early = self.shared.throwaway.is_some()
             && matches!(asked, Intent::Bulk(_))
             && !self.backend.lock().await.autocommits()
-            && self.handling(true, true).await == Handling::Chunk;
+            && self.handling(true, u64::MAX).await == Handling::Chunk;
         Ok(Some(Expected { write, text: inner, verdict, after: self.transaction.writes.len(), may_commit_early }))
     }
 
@@ -248,7 +248,7 @@ impl Client {
     }
 
     /// Has the engine record what the transaction has written, now that it has ended.
-    pub(super) async fn record_writes(&mut self, writes: Vec<Write>, end: End) {
+    pub(super) async fn record_writes(&self, writes: Vec<Write>, end: End) {
         let mut writes = self.with_database(writes);
         match end {
             End::Committed => {}
