@@ -1,4 +1,8 @@
-//! Nothing is destroyed on a trigger's word alone. Each test breaks the triggers on purpose.
+//! Nothing is destroyed on a trigger's word alone. Most tests break the triggers on purpose, or write past a stopped fence.
+
+mod main_job;
+
+use std::time::Duration;
 
 use galera_schema::sandbox::Sandbox;
 
@@ -22,6 +26,7 @@ pub fn tests() -> Vec<Test> {
         test!(Full, a_stopped_fence_records_writes),
         test!(Full, a_stopped_fence_is_followed_by_a_replay_where_one_is_possible),
         test!(Quick, a_kept_table_is_compared_before_it_is_swapped_back),
+        test!(Search, main_job::a_ledger_shows_each_write).within(Duration::from_secs(3600)),
     ]
 }
 

@@ -20,6 +20,23 @@ impl StoredPrograms {
         Self(today.to_vec())
     }
 
+    /// The columns that a trigger has assigned, if the statement drops one.
+    pub(crate) fn assigned_by_dropped_trigger(
+        &self,
+        tree: &Statement,
+        database: Option<&str>,
+    ) -> BTreeSet<(TableName, String)> {
+        let name = tree
+            .touched()
+            .first()
+            .filter(|_| tree.kind == Kind::DropTrigger)
+            .and_then(|name| Some(lower(&TableName::new(name.database_or(database)?, &name.name.value))));
+        let dropped = self.0.iter().filter(|one| name.as_ref().is_some_and(|name| *name == one.name()));
+        let on_table =
+            dropped.filter_map(|trigger| Some((lower(&trigger.on.as_ref()?.0), assigned_by_trigger(trigger, false))));
+        on_table.flat_map(|(table, columns)| columns.into_iter().map(move |column| (table.clone(), column))).collect()
+    }
+
     /// Applies a schema change to the programs.
     pub(crate) fn follow(&mut self, tree: &Statement, text: &str, database: Option<&str>, dialect: Dialect) {
         let qualified = |name: &crate::ddl::ast::ObjectName| {

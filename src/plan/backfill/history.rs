@@ -296,7 +296,8 @@ impl RowHistory {
         let named = touched.iter().filter_map(|name| Some(TableName::new(name.database_or(home)?, &name.name.value)));
         self.written.extend(named.map(|name| (lower(&name), name)));
         let removed = removed_by(tree, applied, home, after, self.written.values());
-        let altered = Altered::of(applied, home);
+        let altered =
+            Altered { unassigned: self.programs.assigned_by_dropped_trigger(tree, home), ..Altered::of(applied, home) };
         let mut watches = self.watches_before_not_null(index, &altered.not_null);
         self.end_backfills(index, &removed, &altered);
         watches.extend(self.watches_before_removal(index, &removed, None));
@@ -335,9 +336,11 @@ impl RowHistory {
             // A row that the backfill has yet to fill may be updated in its other columns.
             let becomes_null = format!("{is_null} AND OLD.{} IS NOT NULL", quote_name(&place.1));
             let (from, fenced, replay) = match plan_null_replay(&self.changes, &self.added, place) {
-                Some(CatchUp { from, replay, .. }) => {
-                    (from, watched.clone(), Some(Replayed { replay, watched, client_values: Writes::default() }))
-                }
+                Some(CatchUp { from, replay, statements, .. }) => (
+                    from,
+                    watched.clone(),
+                    Some(Replayed { replay, statements, watched, client_values: Writes::default() }),
+                ),
                 None => (first, Writes { update: Some(becomes_null), ..watched }, None),
             };
             let (table, purpose) = (self.as_written(&place.0), Purpose::NotNull { column: place.1.clone() });
@@ -401,6 +404,8 @@ struct Altered {
     defaults: BTreeMap<ColumnName, Column>,
     /// The table, if it gets more columns.
     widened: Option<TableName>,
+    /// Columns that a dropped trigger has assigned. A later write to one of them is unlike any before the migration.
+    unassigned: BTreeSet<ColumnName>,
 }
 
 impl Altered {
@@ -433,7 +438,11 @@ impl Altered {
     fn changes_result_of(&self, change: &RowChange) -> bool {
         let uses_defaults = change.moved.is_some() || change.backfill.as_ref().is_some_and(|it| it.uses_defaults);
         let Uses { counted, every, .. } = &change.listed;
+        let is_source = |place: &ColumnName| {
+            change.inputs.reads(&place.0, Some(&place.1)).is_some() && !change.sets.contains(&place.1)
+        };
         self.retyped.iter().any(|place| change.names(place))
+            || self.unassigned.iter().any(is_source)
             || uses_defaults
                 && self.defaults.keys().any(|place| change.names(place) && change.tables.contains(&place.0))
             || self.widened.as_ref().is_some_and(|table| counted.contains(table) || every.contains(table))
@@ -448,7 +457,10 @@ mod tests {
 
     const TABLES: &str = "CREATE DATABASE d; USE d; \
                           CREATE TABLE t (id INT PRIMARY KEY, name VARCHAR(9), old VARCHAR(9), currency CHAR(3), n INT); \
-                          CREATE TABLE a (id INT PRIMARY KEY, of INT, town VARCHAR(9));";
+                          CREATE TABLE a (id INT PRIMARY KEY, of INT, town VARCHAR(9)); \
+                          CREATE TABLE child (id INT PRIMARY KEY, a INT, n INT, v INT, \
+                            CONSTRAINT of_a FOREIGN KEY (a) REFERENCES a (of) ON DELETE CASCADE ON UPDATE CASCADE); \
+                          CREATE TABLE grandchild (n INT PRIMARY KEY, FOREIGN KEY (n) REFERENCES child (id) ON DELETE CASCADE);";
 
     /// Each watch as `replay t 2-3 (1 UPDATE)` or `fence t 2-3`. The first statement adds two columns.
     fn watched(sql: &str) -> String {
@@ -556,6 +568,26 @@ mod tests {
             watched("UPDATE t JOIN a ON a.of = t.id SET t.name = a.town; DROP TABLE a"),
             "fence t 2-2, fence a 2-3"
         );
+    }
+
+    #[test]
+    fn a_replay_ends_with_a_trigger_that_assigns_its_source() {
+        let sql = "CREATE TRIGGER r BEFORE INSERT ON t FOR EACH ROW SET NEW.old = TRIM(NEW.old); UPDATE t SET new = old; DROP TRIGGER r";
+        assert_eq!(watched(&format!("{sql}; ALTER TABLE t DROP old")), "replay t 3-4 x1, fence t 4-5");
+    }
+
+    #[test]
+    fn a_fence_reaches_the_parents_that_cascade_into_its_source() {
+        for (sql, expected) in [
+            ("UPDATE child SET v = n; ALTER TABLE child DROP n", "fence child 2-3"),
+            ("UPDATE child SET v = a; ALTER TABLE child DROP FOREIGN KEY of_a, DROP a", "fence child 2-3, fence a 2-3"),
+            (
+                "INSERT INTO t (id) SELECT n FROM grandchild; TRUNCATE grandchild",
+                "fence grandchild 2-3, fence a 2-3, fence child 2-3",
+            ),
+        ] {
+            assert_eq!(watched(sql), expected, "{sql}");
+        }
     }
 
     #[test]

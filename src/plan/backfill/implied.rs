@@ -67,7 +67,7 @@ fn name_of(table: &Table) -> Option<TableName> {
     Some(lower(&TableName::new(table.database.as_ref()?, &table.name)))
 }
 
-const fn cascades(action: ReferentialAction) -> bool {
+pub(super) const fn cascades(action: ReferentialAction) -> bool {
     matches!(action, ReferentialAction::Cascade | ReferentialAction::SetNull | ReferentialAction::SetDefault)
 }
 

@@ -27,6 +27,7 @@
 //! stored a value (`skips-written-rows`). It recognises them because they no longer hold the default. If the default cannot show
 //! that, the migration is refused (`copied-meanwhile`).
 
+mod cascading_parents;
 mod deletion;
 pub(super) mod footprint;
 mod history;

@@ -1,5 +1,6 @@
 //! The watches that keep the source of a backfill, from the row change that reads it to the statement that removes it.
 
+use super::cascading_parents::{Held, cascading_writes};
 use super::history::RowHistory;
 use super::removals::Removed;
 use super::safe_pairs::is_safe;
@@ -29,11 +30,15 @@ impl RowHistory {
                 continue;
             }
             let (table, key) = (self.as_written(&gone.table), self.held_key(&gone.table, earlier));
+            // `SELECT *` before the drop of one column is mostly a backup, and says nothing about who uses that column.
+            let is_moved = earlier.copies_rows && how != Use::All;
             let (what, fenced) = match &gone.column {
                 Some(column) => {
                     let update = Some(changed_condition([&column.name].into_iter().chain(&key)));
                     let insert = Some(non_default_condition(column));
-                    (format!("`{}` of {table}", column.name), Writes { insert, update, delete: None })
+                    // The copy of a deleted row would live on.
+                    let delete = is_moved.then(|| "TRUE".to_owned());
+                    (format!("`{}` of {table}", column.name), Writes { insert, update, delete })
                 }
                 None => (table.to_string(), Writes::all()),
             };
@@ -56,8 +61,12 @@ impl RowHistory {
             {
                 let is_own = catch_up.table == gone.table;
                 from = if is_own { *until } else { from };
-                // An UPDATE that would need a replay must not pass during the last one.
-                let update = catch_up.writes.update.clone();
+                // An UPDATE or a DELETE that would need a replay must not pass during the last one.
+                let Writes { update, delete, .. } = catch_up.writes.clone();
+                if earlier.moved.as_ref().is_some_and(|moved| moved.follows_key) {
+                    // The cascade could move a copy into a range whose chunk is still to come, and make it fail.
+                    add_once(&mut watches, self.watch_for_walked_key(earlier));
+                }
                 Some(WantedWatch {
                     table: self.as_written(&catch_up.table),
                     from: catch_up.from,
@@ -65,27 +74,53 @@ impl RowHistory {
                     purpose: purpose(is_own.then_some(catch_up.from), gone.is_replaced),
                     fenced: match (is_own, &gone.column) {
                         (true, None) => Writes::all(),
-                        (true, Some(_)) => Writes { update, ..fenced.clone() },
+                        (true, Some(_)) => Writes { update, delete, ..fenced.clone() },
                         (false, _) => Writes { update, ..Writes::default() },
                     },
                     replay: Some(Replayed {
                         replay: catch_up.replay.clone(),
+                        statements: catch_up.statements.clone(),
                         watched: catch_up.writes.clone(),
                         client_values: catch_up.client_values.clone(),
                     }),
                 })
             } else {
-                self.watch_for_walked_key(earlier, &gone, &key)
+                // The fence may be on another table than the chunks walk, or may outlast a column of their key.
+                let is_held = |(walked, columns): &(TableName, Vec<String>)| {
+                    *walked == gone.table && (gone.column.is_none() || columns.iter().all(|it| key.contains(it)))
+                };
+                let is_needed = gone.for_good && !earlier.walked.as_ref().is_some_and(is_held);
+                if is_needed { self.watch_for_walked_key(earlier) } else { None }
             };
-            watches.extend(unmerged.filter(|watch| !watches.contains(watch)));
-            // `SELECT *` before the drop of one column is mostly a backup, and says nothing about who uses that column.
-            let in_use = gone.is_replaced || earlier.verb.is_none() || earlier.copies_rows && how != Use::All;
+            add_once(&mut watches, unmerged);
             if from < index {
-                let purpose = purpose(Some(from), in_use);
-                WantedWatch { table, from, until: index, purpose, fenced, replay: None }.merge_into(&mut watches);
+                let purpose = purpose(Some(from), gone.is_replaced || earlier.verb.is_none() || is_moved);
+                let fence = WantedWatch { table, from, until: index, purpose, fenced, replay: None };
+                let parents = self.watches_for_cascades(&fence, &gone, &key);
+                [fence].into_iter().chain(parents).for_each(|watch| watch.merge_into(&mut watches));
             }
         }
         watches
+    }
+
+    /// The fences on the parents from which a cascade would pass the `fence` on a source.
+    fn watches_for_cascades(&self, fence: &WantedWatch, source: &Removed, key: &[String]) -> Vec<WantedWatch> {
+        let known = self.today.table(Some(&fence.table.database), &fence.table.table).table();
+        let columns = match &source.column {
+            Some(column) => key.iter().cloned().chain([column.name.to_lowercase()]).collect(),
+            None => known.iter().flat_map(|table| table.columns.iter().map(|it| it.name.to_lowercase())).collect(),
+        };
+        let parents =
+            cascading_writes(&self.today, &fence.table, Held { rows: fence.fenced.delete.is_some(), columns });
+        let is_open =
+            |(parent, _): &(TableName, Writes)| source.for_good && (*parent != fence.table || source.column.is_some());
+        let watch = |(table, fenced)| WantedWatch {
+            table,
+            fenced,
+            purpose: Purpose::Cascade { into: fence.table.clone() },
+            ..fence.clone()
+        };
+        parents.into_iter().filter(is_open).map(watch).collect()
     }
 
     /// The key columns that a fence on a source in `table` holds. A row that got another key could pass the chunks of `reader`.
@@ -103,12 +138,10 @@ impl RowHistory {
         key
     }
 
-    /// Holds the key that the chunks of `reader` follow, where the fence on the source does not: it is on another table, or
-    /// outlasts a column of that key.
-    fn watch_for_walked_key(&self, reader: &RowChange, source: &Removed, held: &[String]) -> Option<WantedWatch> {
+    /// The fence on the key that the chunks of `reader` follow.
+    fn watch_for_walked_key(&self, reader: &RowChange) -> Option<WantedWatch> {
         let (table, key) = reader.walked.as_ref()?;
-        let is_held = *table == source.table && (source.column.is_none() || key.iter().all(|it| held.contains(it)));
-        (!is_held && source.for_good && self.may_clients_write(table, None)).then(|| WantedWatch {
+        self.may_clients_write(table, None).then(|| WantedWatch {
             table: self.as_written(table),
             from: reader.statement,
             until: reader.statement,
@@ -148,4 +181,8 @@ impl RowHistory {
             (source.column_name().map(str::to_owned), fenced.insert.clone().unwrap_or_default());
         Ok(FencedSource { column, rejects_insert, is_total: true })
     }
+}
+
+fn add_once(watches: &mut Vec<WantedWatch>, watch: Option<WantedWatch>) {
+    watches.extend(watch.filter(|watch| !watches.contains(watch)));
 }

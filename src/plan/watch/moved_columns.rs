@@ -3,6 +3,7 @@
 //! Each new row comes from one row of the source, and holds its primary key. So the copies of a row that a client has
 //! written can be deleted and made again. The application does not know the new table yet.
 
+use crate::ddl::ast::ReferentialAction;
 use crate::ddl::model::{Catalog, ColumnId, Key, Table};
 use crate::dml::{Change, Chunks, KeyColumn, copy_of};
 use crate::plan::facts::TableName;
@@ -16,6 +17,8 @@ pub(in crate::plan) struct ColumnMove {
     pub(in crate::plan) copies: Chunks,
     /// The target is a table of the migration's own, and was empty until now.
     pub(in crate::plan) is_first: bool,
+    /// A foreign key changes the copies when a client changes a key.
+    pub(in crate::plan) follows_key: bool,
     /// The SET statements in force, and the default database.
     pub(in crate::plan) session: (Vec<String>, Option<String>),
     /// In lower case.
@@ -45,6 +48,9 @@ impl ColumnMove {
             insert: ReplayedUpdate { sql: sql.clone(), parts: parts.clone() },
             copies: Chunks { table: into.clone(), key, shown: None, condition: (0, 0), ..parts.clone() },
             is_first: false,
+            follows_key: target.foreign_keys.iter().any(|key| {
+                key.on_update == ReferentialAction::Cascade && key.columns.iter().any(|column| ids.contains(column))
+            }),
             session: (analysis.source.session.clone(), analysis.source.database.clone()),
             source_columns: source.columns.iter().map(|column| column.name.to_lowercase()).collect(),
         })

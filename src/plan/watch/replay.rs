@@ -131,6 +131,8 @@ pub(in crate::plan) struct CatchUp {
     pub(in crate::plan) table: TableName,
     /// The statement number of the first UPDATE.
     pub(in crate::plan) from: usize,
+    /// The numbers of all of them.
+    pub(in crate::plan) statements: Vec<usize>,
     /// The client writes after which a row may differ from what the UPDATEs give.
     pub(in crate::plan) writes: Writes,
     /// Those of them that store a value of their own in the backfill's columns.
@@ -183,10 +185,9 @@ fn plan_move_replay(changes: &[RowChange], at: usize) -> Option<(BTreeSet<usize>
     let copies = Some(Box::new(model.copies.clone()));
     let replay = Replay { statement: from, updates: inserts, where_null: None, copies, columns: Vec::new() };
     let writes = Writes { update: Some(changed_condition(read)), ..Writes::all() };
-    Some((
-        chain,
-        CatchUp { table: source, from, writes, client_values: Writes::default(), replay, emptied: BTreeSet::new() },
-    ))
+    let statements = chain.iter().map(|at| changes[*at].statement).collect();
+    let (client_values, emptied) = Default::default();
+    Some((chain, CatchUp { table: source, from, statements, writes, client_values, replay, emptied }))
 }
 
 /// How to replay the backfill of a column on the rows where it is still NULL.
@@ -321,6 +322,7 @@ fn catch_up(backfills: &[(&RowChange, &Backfill)], updates: Vec<ReplayedUpdate>)
     Some(CatchUp {
         table: first.tables.first()?.clone(),
         from: first.statement,
+        statements: backfills.iter().map(|(wrote, _)| wrote.statement).collect(),
         writes: Writes::default(),
         client_values: Writes::default(),
         replay: Replay { statement: first.statement, updates, where_null: None, copies: None, columns: Vec::new() },

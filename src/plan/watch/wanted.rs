@@ -52,6 +52,8 @@ pub(in crate::plan) enum Purpose {
         /// A row that the chunks miss would lose its source. So the key is held even if the plan expects no chunks.
         loses_source: bool,
     },
+    /// A foreign key would carry a write to this table into a fenced source, and fire no trigger there.
+    Cascade { into: TableName },
     /// A foreign key or unique index is off until a later statement adds it again.
     KeyGap { key: String, is_foreign: bool },
     /// A trigger is dropped, and a later statement creates its successor.
@@ -80,6 +82,8 @@ pub struct WantedWatch {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in crate::plan) struct Replayed {
     pub(in crate::plan) replay: Replay,
+    /// The numbers of the statements that it runs again.
+    pub(in crate::plan) statements: Vec<usize>,
     /// The writes after which a row may differ from what the backfill gives.
     pub(in crate::plan) watched: Writes,
     /// Those of them that store a value of the client's own in the backfill's columns.

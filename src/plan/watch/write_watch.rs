@@ -44,9 +44,18 @@ enum Outcome {
 pub(crate) fn attach_watches(analyses: &[Analysis], planned: &mut [PlannedStatement], situation: &Situation<'_>) {
     let all =
         analyses.iter().flat_map(|analysis| analysis.backfill.watches.iter().map(move |wanted| (analysis, wanted)));
+    let replays = all.clone().filter_map(|(_, wanted)| wanted.replay.as_ref()).filter(|it| it.replay.needs_check());
+    let replayed = Vec::from_iter(replays.flat_map(|it| &it.statements));
     for (number, (analysis, wanted)) in all.enumerate() {
         let Some(within) = planned.get_mut(wanted.from - 1..wanted.until) else { continue };
-        let outcome = wanted.outcome(number, analysis, within, situation);
+        // A stopped run blocks no writes, so each fence records them. But the replay of a statement has its own records of changed
+        // keys, and the row check before NOT NULL finds a NULL.
+        let records = match wanted.purpose {
+            Purpose::Key { loses_source: false } => !replayed.contains(&&wanted.from),
+            Purpose::NotNull { .. } => wanted.replays(),
+            _ => true,
+        };
+        let outcome = wanted.outcome((number, records), analysis, within, situation);
         let Some(statement) = within.last_mut().filter(|last| last.method() != Method::Refuse) else { continue };
         match outcome {
             Outcome::Watched(watch, mut reasons) => {
@@ -79,7 +88,7 @@ impl WantedWatch {
     /// Decides between replay, fence, no triggers and refusal. `within` are the statements that the watch spans.
     fn outcome(
         &self,
-        number: usize,
+        (number, records): (usize, bool),
         analysis: &Analysis,
         within: &[PlannedStatement],
         situation: &Situation<'_>,
@@ -121,7 +130,7 @@ impl WantedWatch {
         };
         // A stop ends a fence. Where the backfill can be checked, `resume` replays it on what clients have written since.
         let after_stop = self.replay.as_ref().filter(|it| it.replay.why_not_recomputable(analysis.dialect).is_none());
-        let mut watch = self.watch(number, replay.or(after_stop), Some(situation.home));
+        let mut watch = self.watch(number, replay.or(after_stop), records.then_some(situation.home));
         watch.replays_only_after_stop = replay.is_none() && after_stop.is_some();
         let unchecked = match (&watch.replay, self.fenced_source(within, situation)) {
             (Some(replay), _) if replay.needs_check() => {
@@ -169,7 +178,12 @@ impl WantedWatch {
         let is_chunked = |one: &PlannedStatement| one.is_decided_by(ReasonCode::InChunks);
         let mut units = within.iter().filter(|one| one.touches_cluster()).map(|one| Some(one.rows()?.unit));
         let is_one_transaction = units.next().flatten().is_some_and(|first| units.all(|unit| unit == Some(first)));
-        match self.purpose {
+        match &self.purpose {
+            // A replay's check finds what a cascade has changed, and without any watch there is no fence to complete.
+            Purpose::Cascade { into } => {
+                let watches = within.last().into_iter().flat_map(|last| &last.watches);
+                !watches.into_iter().any(|watch| watch.table == *into && watch.replay.is_none())
+            }
             Purpose::Source { by: Remover::RowChange, .. } => is_one_transaction,
             Purpose::Key { loses_source: false } => !within.iter().any(is_chunked),
             Purpose::Key { loses_source: true } => {
@@ -296,6 +310,10 @@ impl WantedWatch {
             ))),
             // A NOT NULL change is safe without triggers, because the rows are checked before it is sent.
             Purpose::Source { .. } | Purpose::NotNull { .. } => Outcome::Unwatched(None),
+            Purpose::Cascade { into } => Outcome::Unwatched(Some(Reason::new(
+                ReasonCode::WritesFenced,
+                format!("A foreign key can carry a write to {table} past the fence on {into}. {why}"),
+            ))),
         }
     }
 
@@ -313,10 +331,11 @@ impl WantedWatch {
         let Self { table, from, until, .. } = self;
         let (writes, why) = match &self.purpose {
             Purpose::Source { what, .. } => {
+                let deletes = if self.fenced.delete.is_some() { " deletes of its rows," } else { "" };
                 let others = match &self.replay {
-                    Some(_) => format!(", and changes of the other columns of {table} that the backfill uses,"),
-                    None if self.fenced != Writes::all() => ", and changes of that table's primary key,".to_owned(),
-                    None => String::new(),
+                    _ if self.fenced == Writes::all() => String::new(),
+                    Some(_) => format!(",{deletes} and changes of the columns of {table} that the backfill uses,"),
+                    None => format!(",{deletes} and changes of that table's primary key,"),
                 };
                 (format!("writes to {what}{others}"), "They would be lost with it.".to_owned())
             }
@@ -330,6 +349,9 @@ impl WantedWatch {
             }
             Purpose::KeyGap { key, .. } => {
                 (format!("writes to {table} that could break `{key}`"), "That key is off meanwhile.".to_owned())
+            }
+            Purpose::Cascade { into } => {
+                (format!("writes to {table} that could cascade into {into}"), "They would pass its fence.".to_owned())
             }
             Purpose::TriggerGap => (format!("writes to {table}"), "They would miss a trigger.".to_owned()),
             Purpose::Lock => (format!("writes to {table}"), "The migration has locked the table.".to_owned()),
@@ -346,9 +368,8 @@ impl WantedWatch {
     /// `home` is the journal's database, in which the triggers record writes.
     fn watch(&self, number: usize, replay: Option<&Replayed>, home: Option<&str>) -> Watch {
         let Self { table, from, purpose, fenced, .. } = self;
-        // A stopped run blocks no writes, so each fence records them. Only a NULL needs no record: the row check finds it.
-        let home = home.filter(|_| replay.is_some() || !matches!(purpose, Purpose::NotNull { .. }));
-        let narrow = replay.is_none() && matches!(purpose, Purpose::Key { .. } | Purpose::NotNull { .. });
+        let narrow = replay.is_none()
+            && matches!(purpose, Purpose::Key { .. } | Purpose::NotNull { .. } | Purpose::Cascade { .. });
         // Every LOCK TABLES on one table gets the same name, so that they share the triggers.
         let digest = hex::encode(
             &Sha256::digest(format!("{table} {}", if *purpose == Purpose::Lock { 0 } else { number + 1 }))[..4],
