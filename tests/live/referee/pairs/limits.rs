@@ -63,6 +63,12 @@ pub const LIMITS: &[Limit] = &[
         applies: |it| it.client.manner == Manner::WritesBothAlike && !it.all(|it| it.triggers_write).is_empty(),
         excuses: Excuse::Row(|evidence, row| evidence.lists("triggers write", row) && !row.is_surplus()),
     },
+    // "Fills a column, and keeps its source: a write to the source is not copied." Here the table's trigger makes that write.
+    Limit {
+        name: "source-stays",
+        applies: |it| it.shape.kind == Kind::Fill && it.traits.iter().any(|it| it.assigns_source),
+        excuses: Excuse::Row(|evidence, row| row.column.is_some() && evidence.lists("fills", row)),
+    },
     // A large backfill of a new column under an old name is not fenced. What a client computes from that column meanwhile is wrong.
     Limit {
         name: "old-name-not-fenced",
