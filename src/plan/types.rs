@@ -746,6 +746,9 @@ pub struct Replay {
     /// The added columns that the UPDATEs fill. Plans up to format 8 do not list them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub columns: Vec<ReplayedColumn>,
+    /// An UPDATE asks for a column's DEFAULT, which is another value each time.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub draws_defaults: bool,
 }
 
 /// A column that the migration has added, and that a replay fills.

@@ -21,6 +21,8 @@ pub fn tests() -> Vec<Test> {
         test!(Full, a_value_from_before_the_triggers_is_a_clients),
         test!(Full, a_cascade_into_the_source_is_replayed),
         test!(Full, moved_columns_are_computed_again_in_both_directions),
+        test!(Full, a_clients_write_to_the_new_table_is_kept),
+        test!(Full, a_clients_value_survives_a_cascade_of_its_key_and_the_replay_of_nulls),
         test!(Quick, a_fenced_source_is_compared_with_its_start),
         test!(Full, a_backfill_without_a_check_goes_by_the_signs),
         test!(Full, a_stopped_fence_records_writes),
@@ -190,6 +192,60 @@ async fn moved_columns_are_computed_again_in_both_directions() -> Outcome {
     assert_eq!(resumed(&sandbox, &RECOMPUTE).0, 0);
     let found = "SELECT GROUP_CONCAT(t, town ORDER BY t) FROM sc_moved.place WHERE t IN (0, 1, 2, 3, 30000, 60000)";
     assert_eq!(value(&sandbox, found).await?, "0c,1b,2a");
+    Ok(())
+}
+
+/// Applies a migration whose statement `GATE` fails, lets a client write, and resumes.
+async fn written_during_a_stop(sandbox: &Sandbox, database: &str, sql: &str, writes: &str) -> Outcome {
+    sandbox.nodes()[0]
+        .execute_in(database, "CREATE TABLE gate (id INT PRIMARY KEY); INSERT INTO gate VALUES (1)")
+        .await?;
+    let sql = sql.replace("GATE", "INSERT INTO gate VALUES (1)");
+    let stopped = schema(sandbox, &[&["apply", "--yes", "--database", database, "-e", &sql][..], &KEEP].concat());
+    assert_says(&stopped.expect_code(6), &["Duplicate"]);
+    sandbox.nodes()[1].execute_in(database, &format!("DELETE FROM gate; {writes}")).await?;
+    schema(sandbox, &["resume", "--yes"]).expect_code(0);
+    Ok(())
+}
+
+async fn a_clients_write_to_the_new_table_is_kept() -> Outcome {
+    let sandbox = shared().await;
+    loaded(&sandbox, "sc_copies", ORDERS).await;
+    let sql = "CREATE TABLE u (id VARBINARY(9) PRIMARY KEY, cents INT); INSERT INTO u SELECT id, total * 100 FROM t; GATE; \
+               ALTER TABLE t DROP total";
+    let writes = "UPDATE u SET cents = 1 WHERE id = '1'; UPDATE t SET total = 9 WHERE id IN ('1', '2');
+        INSERT INTO t (id) VALUES ('new'); INSERT INTO u VALUES ('new', 42)";
+    written_during_a_stop(&sandbox, "sc_copies", sql, writes).await?;
+    let found = "SELECT GROUP_CONCAT(cents ORDER BY id) FROM sc_copies.u WHERE id IN ('1', '2', 'new')";
+    assert_eq!(value(&sandbox, found).await?, "1,900,42");
+    Ok(())
+}
+
+async fn a_clients_value_survives_a_cascade_of_its_key_and_the_replay_of_nulls() -> Outcome {
+    let sandbox = shared().await;
+    let tables = "CREATE TABLE p (id INT PRIMARY KEY); INSERT INTO p SELECT seq FROM seq_1_to_9;
+        CREATE TABLE t (id INT PRIMARY KEY, total INT, FOREIGN KEY (id) REFERENCES p (id) ON UPDATE CASCADE);
+        INSERT INTO t SELECT seq, seq FROM seq_1_to_8";
+    loaded(&sandbox, "sc_survives", tables).await;
+    let sql = TO_CENTS.replace("ALTER TABLE t DROP", "GATE; ALTER TABLE t DROP");
+    let writes = "UPDATE t SET cents = 7 WHERE id = 1; UPDATE p SET id = 0 WHERE id = 1";
+    written_during_a_stop(&sandbox, "sc_survives", &sql, writes).await?;
+    assert_eq!(cents(&sandbox, "sc_survives", "0, 2").await, "7,200");
+
+    loaded(
+        &sandbox,
+        "sc_survives",
+        &format!("{tables}; CREATE TABLE gate (id INT PRIMARY KEY); INSERT INTO gate VALUES (1)"),
+    )
+    .await;
+    let sql = "ALTER TABLE t ADD n INT, ADD cents INT; UPDATE t SET n = total, cents = total * 100; INSERT INTO gate VALUES (1); \
+               ALTER TABLE t MODIFY n INT NOT NULL";
+    schema(&sandbox, &["apply", "--yes", "--database", "sc_survives", "-e", sql]).expect_code(6);
+    sandbox.nodes()[1]
+        .execute_in("sc_survives", "DELETE FROM gate; INSERT INTO t (id, total, cents) VALUES (9, 1, 7)")
+        .await?;
+    assert_says(&schema(&sandbox, &["resume", "--yes"]).expect_code(6), &["id = 9: stored is n = NULL, cents = 7"]);
+    schema(&sandbox, &["abort", "--yes"]).expect_code(0);
     Ok(())
 }
 

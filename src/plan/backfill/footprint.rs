@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use super::implied::assigned_by_trigger;
+use super::trigger_assignments::assigned_by_trigger;
 use crate::ddl::ast::{Kind, ReferentialAction, Statement};
 use crate::ddl::model::{Catalog, ForeignKey, Lookup, Table};
 use crate::dml::Verb;

@@ -4,6 +4,7 @@
 //! it. So everything that a row change reads is watched until a later statement has removed it, unless `safe_pairs` lists the pair.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use super::footprint::{RowFootprint, StoredPrograms};
 use super::implied::{Assignments, implied_changes};
@@ -12,10 +13,11 @@ use super::targets::Unfilled;
 use super::transactions::tables;
 use crate::ddl::KEPT_PREFIX;
 use crate::ddl::ast::{Kind, Statement};
-use crate::ddl::model::{Applied, Catalog, Column, Lookup};
+use crate::ddl::model::{Applied, Catalog, Column, Lookup, Table};
 use crate::dml::{Change, Chunks, KeyKind, UpdateShape, Verb, deletes_only_listed, updated_columns};
 use crate::plan::Analysis;
 use crate::plan::facts::TableName;
+use crate::plan::shadow_table::parent_of;
 use crate::plan::watch::moved_columns::ColumnMove;
 use crate::plan::watch::new_column::NewColumn;
 use crate::plan::watch::replay::{
@@ -169,6 +171,9 @@ impl RowHistory {
         let implied =
             implied_changes(&Assignments { tables: &tables, named: &named, changed: &assigned }, &footprint, catalog);
         let rows = analysis.backfill.rows.as_ref();
+        let parents = |(table, name): (&Arc<Table>, _)| {
+            table.foreign_keys.iter().map(|key| lower(&parent_of(name, key))).collect()
+        };
         let key = |parts: &Chunks| parts.key.iter().map(|column| column.name.to_lowercase()).collect();
         RowChange {
             statement: analysis.index,
@@ -182,6 +187,7 @@ impl RowHistory {
             inputs,
             implied,
             listed,
+            parents: own.zip(changed.first()).map(parents).unwrap_or_default(),
             transaction: rows.and_then(|rows| rows.transaction),
             walked: rows.and_then(|rows| rows.parts.as_ref()).map(|parts| (lower(&parts.table), key(parts))),
             backfill,
@@ -296,8 +302,9 @@ impl RowHistory {
         let named = touched.iter().filter_map(|name| Some(TableName::new(name.database_or(home)?, &name.name.value)));
         self.written.extend(named.map(|name| (lower(&name), name)));
         let removed = removed_by(tree, applied, home, after, self.written.values());
-        let altered =
-            Altered { unassigned: self.programs.assigned_by_dropped_trigger(tree, home), ..Altered::of(applied, home) };
+        let mut altered = Altered::of(applied, home);
+        altered.unassigned = self.programs.assigned_by_dropped_trigger(tree, home);
+        altered.entangled.extend(Program::made(tree, text, home, dialect).and_then(|made| Some(lower(&made.on?.0))));
         let mut watches = self.watches_before_not_null(index, &altered.not_null);
         self.end_backfills(index, &removed, &altered);
         watches.extend(self.watches_before_removal(index, &removed, None));
@@ -336,11 +343,9 @@ impl RowHistory {
             // A row that the backfill has yet to fill may be updated in its other columns.
             let becomes_null = format!("{is_null} AND OLD.{} IS NOT NULL", quote_name(&place.1));
             let (from, fenced, replay) = match plan_null_replay(&self.changes, &self.added, place) {
-                Some(CatchUp { from, replay, statements, .. }) => (
-                    from,
-                    watched.clone(),
-                    Some(Replayed { replay, statements, watched, client_values: Writes::default() }),
-                ),
+                Some(CatchUp { from, replay, statements, client_values, .. }) => {
+                    (from, watched.clone(), Some(Replayed { replay, statements, watched, client_values }))
+                }
                 None => (first, Writes { update: Some(becomes_null), ..watched }, None),
             };
             let (table, purpose) = (self.as_written(&place.0), Purpose::NotNull { column: place.1.clone() });
@@ -406,6 +411,8 @@ struct Altered {
     widened: Option<TableName>,
     /// Columns that a dropped trigger has assigned. A later write to one of them is unlike any before the migration.
     unassigned: BTreeSet<ColumnName>,
+    /// Tables in which deleting a row and inserting it again gets side effects: a trigger, or children that were there before.
+    entangled: BTreeSet<TableName>,
 }
 
 impl Altered {
@@ -429,6 +436,8 @@ impl Altered {
                 altered.retyped.insert(place);
             }
         }
+        let new_keys = after.foreign_keys.iter().filter(|key| !before.foreign_keys.contains(key));
+        altered.entangled = new_keys.map(|key| parent_of(&table, key)).map(|parent| lower(&parent)).collect();
         let is_new = |column: &Column| before.column_by_id(column.id).is_none();
         altered.widened = after.columns.apart_from(&before.columns).any(is_new).then_some(table);
         altered
@@ -438,11 +447,12 @@ impl Altered {
     fn changes_result_of(&self, change: &RowChange) -> bool {
         let uses_defaults = change.moved.is_some() || change.backfill.as_ref().is_some_and(|it| it.uses_defaults);
         let Uses { counted, every, .. } = &change.listed;
-        let is_source = |place: &ColumnName| {
-            change.inputs.reads(&place.0, Some(&place.1)).is_some() && !change.sets.contains(&place.1)
+        let is_used = |place: &ColumnName| {
+            change.inputs.reads(&place.0, Some(&place.1)).is_some() || change.written_columns().any(|it| it == *place)
         };
         self.retyped.iter().any(|place| change.names(place))
-            || self.unassigned.iter().any(is_source)
+            || self.unassigned.iter().any(is_used)
+            || change.moved.is_some() && change.tables.iter().any(|table| self.entangled.contains(table))
             || uses_defaults
                 && self.defaults.keys().any(|place| change.names(place) && change.tables.contains(&place.0))
             || self.widened.as_ref().is_some_and(|table| counted.contains(table) || every.contains(table))
@@ -543,6 +553,12 @@ mod tests {
             (STAMP, "UPDATE t SET new = CONCAT(old, n), n = n", "replay t 3-4 x1"),
             (STAMP, "UPDATE t SET new = CONCAT(old, n), n = n; UPDATE t SET slug = new", "fence t 3-5"),
             (STAMP, "UPDATE t SET new = CONCAT(old, n), n = n; UPDATE t SET name = 1", "replay t 3-4 x1, fence t 4-5"),
+            (STAMP, "UPDATE t SET slug = name; UPDATE t SET new = CONCAT(old, n), n = n", "fence t 4-5"),
+            (
+                &TRIGGER.replace("NEW.n", "NEW.new"),
+                "UPDATE t SET new = old; DROP TRIGGER r",
+                "replay t 3-4 x1, fence t 4-5",
+            ),
             (TRIGGER, "UPDATE t SET new = old", "replay t 3-4 x1"),
             (TRIGGER, "UPDATE t SET new = CONCAT(old, n)", "fence t 3-4"),
             (KEY, "UPDATE t SET new = CONCAT(old, n); DELETE FROM a", "replay t 3-4 x1, fence t 4-5"),
@@ -597,6 +613,21 @@ mod tests {
             ("KEY (t)", "SELECT id + 1, old FROM t", "fence t 3-4"),
             ("KEY (v)", "SELECT id, old FROM t", "fence t 3-4"),
             ("KEY (t), UNIQUE (v)", "SELECT id, old FROM t", "fence t 3-4"),
+            (
+                "KEY (t)",
+                "SELECT id, old FROM t; ALTER TABLE a ADD FOREIGN KEY (of) REFERENCES b (t)",
+                "replay t 3-4 x1, fence t 4-5",
+            ),
+            (
+                "KEY (t)",
+                "SELECT id, old FROM t; CREATE TABLE c (t INT, FOREIGN KEY (t) REFERENCES b (t)); INSERT INTO c VALUES (1)",
+                "replay t 3-5 x1, fence t 5-6",
+            ),
+            (
+                "KEY (t)",
+                "SELECT id, old FROM t; CREATE TRIGGER r BEFORE INSERT ON b FOR EACH ROW SET NEW.v = ''",
+                "replay t 3-4 x1, fence t 4-5",
+            ),
             ("KEY (t)", "SELECT id, old FROM t; UPDATE b SET v = TRIM(v)", "fence t 3-5"),
             ("KEY (t)", "VALUES (1, 'own'); INSERT INTO b SELECT id, old FROM t", "fence t 4-5"),
         ] {

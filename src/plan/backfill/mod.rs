@@ -40,6 +40,7 @@ mod sources;
 mod targets;
 pub(super) mod timestamps;
 mod transactions;
+mod trigger_assignments;
 pub(super) mod trigger_gaps;
 
 pub(super) use history::{Protection, RowHistory};

@@ -31,12 +31,17 @@ impl NewColumn {
         self.first.default == ColumnDefault::Null
     }
 
+    pub(in crate::plan) fn has_volatile_default(&self) -> bool {
+        self.definitions()
+            .any(|it| matches!(it.default, ColumnDefault::Now | ColumnDefault::Expression { volatile: true, .. }))
+    }
+
     /// The value that the column has got in the rows which were there, as a literal to assign.
     pub(in crate::plan) fn initial_value(&self) -> Option<String> {
         assignable_default(&self.first)
     }
 
-    /// A WHERE condition that no client has written the column. `None` unless it is certain to match such rows: other defaults
+    /// A WHERE condition that no client has written the column. `None` unless it is certain to match the rows that were there: other defaults
     /// may be stored rounded, converted or in another time zone. `shown` qualifies the column.
     pub(in crate::plan) fn exact_unwritten_condition(&self, shown: &str) -> Option<String> {
         let base = &self.first.data_type.base;
@@ -44,8 +49,9 @@ impl NewColumn {
             let is_integer = base.is_integer() && value.trim_matches('\'').parse::<i64>().is_ok();
             is_integer || value == "NULL" || value == "''" && base.has_charset()
         };
-        let mut values: Vec<String> =
-            self.definitions().map(|it| assignable_default(it).filter(is_exact)).collect::<Option<_>>()?;
+        // A row under a later default that this misses counts as written by a client, which the check then shows.
+        let mut values = vec![self.initial_value().filter(is_exact)?];
+        values.extend(self.later.iter().filter_map(portable_default));
         values.dedup();
         Some(is_one_of(&format!("{shown}{}", quote_name(&self.first.name)), &values))
     }
@@ -62,10 +68,8 @@ impl NewColumn {
 
     /// What a run needs to know of the column.
     pub(in crate::plan) fn replayed(&self) -> ReplayedColumn {
-        // The run compares in the migration's session, whose `sql_mode` may read these characters in another way.
-        let portable = |column| stored_default(column).filter(|value| !value.contains(['\\', '"']));
-        let defaults = match portable(&self.first) {
-            Some(_) => self.definitions().filter_map(portable).collect(),
+        let defaults = match portable_default(&self.first) {
+            Some(_) => self.definitions().filter_map(portable_default).collect(),
             None => Vec::new(),
         };
         ReplayedColumn { name: self.first.name.clone(), defaults }
@@ -135,6 +139,11 @@ fn stored_default(column: &Column) -> Option<String> {
     })
 }
 
+/// The [`stored_default`] for the migration's own session, whose `sql_mode` may read two characters in another way.
+fn portable_default(column: &Column) -> Option<String> {
+    stored_default(column).filter(|value| !value.contains(['\\', '"']))
+}
+
 /// A trigger condition: an INSERT may have given the column a value other than its default.
 pub(in crate::plan) fn non_default_condition(column: &Column) -> String {
     let name = quote_name(&column.name);
@@ -180,7 +189,5 @@ mod tests {
         assert!(
             cents.exact_unwritten_condition("").is_some_and(|sql| sql.contains("<=> NULL OR") && sql.contains("<=> 7"))
         );
-        cents.note_default(&column("INT DEFAULT (1 + RAND())"));
-        assert_eq!(cents.exact_unwritten_condition(""), None);
     }
 }

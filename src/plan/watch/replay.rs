@@ -51,6 +51,8 @@ pub(in crate::plan) struct RowChange {
     pub(in crate::plan) implied: BTreeSet<ColumnName>,
     /// What the text of an INSERT names, including the columns that it only lists.
     pub(in crate::plan) listed: Uses,
+    /// The tables to which the foreign keys of the changed table refer.
+    pub(in crate::plan) parents: BTreeSet<TableName>,
     /// The statement number of the BEGIN around it.
     pub(in crate::plan) transaction: Option<usize>,
     /// The table along whose key it can run in chunks, and that key's columns.
@@ -183,7 +185,14 @@ fn plan_move_replay(changes: &[RowChange], at: usize) -> Option<(BTreeSet<usize>
     }
     let from = changes[first].statement;
     let copies = Some(Box::new(model.copies.clone()));
-    let replay = Replay { statement: from, updates: inserts, where_null: None, copies, columns: Vec::new() };
+    let replay = Replay {
+        statement: from,
+        updates: inserts,
+        where_null: None,
+        copies,
+        columns: Vec::new(),
+        draws_defaults: false,
+    };
     let writes = Writes { update: Some(changed_condition(read)), ..Writes::all() };
     let statements = chain.iter().map(|at| changes[*at].statement).collect();
     let (client_values, emptied) = Default::default();
@@ -313,6 +322,8 @@ fn plan_recomputation(
     let client_values = Writes { insert: any(&has_value), update: any(&gets_value), delete: None };
     let emptied = reset.into_iter().filter(|place| added[place].begins_as_null()).collect();
     let mut catch_up = CatchUp { writes, client_values, emptied, ..catch_up(backfills, updates)? };
+    catch_up.replay.draws_defaults = backfills.iter().any(|(_, it)| it.uses_defaults)
+        && places.iter().any(|place| added[place].has_volatile_default());
     catch_up.replay.columns = places.iter().map(|place| added[place].replayed()).collect();
     Some(catch_up)
 }
@@ -325,7 +336,14 @@ fn catch_up(backfills: &[(&RowChange, &Backfill)], updates: Vec<ReplayedUpdate>)
         statements: backfills.iter().map(|(wrote, _)| wrote.statement).collect(),
         writes: Writes::default(),
         client_values: Writes::default(),
-        replay: Replay { statement: first.statement, updates, where_null: None, copies: None, columns: Vec::new() },
+        replay: Replay {
+            statement: first.statement,
+            updates,
+            where_null: None,
+            copies: None,
+            columns: Vec::new(),
+            draws_defaults: false,
+        },
         emptied: BTreeSet::new(),
     })
 }

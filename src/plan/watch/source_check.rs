@@ -70,6 +70,12 @@ pub(in crate::plan) fn plan_checked_replay(changes: &[RowChange], added: &Added,
         let since = added.get(place).map_or(0, |column| column.added_by);
         changes[..first].iter().any(|earlier| earlier.statement > since && may_insert_value(earlier, place))
     });
+    // The replay of an earlier backfill comes later than this one.
+    let is_restamped = changes[..first].iter().filter(|earlier| earlier.backfill.is_some()).any(|earlier| {
+        let is_read =
+            |(table, column): &ColumnName| backfills.iter().any(|it| it.inputs.reads(table, Some(column)).is_some());
+        earlier.written_columns().all(|place| added.contains_key(&place)) && earlier.implied.iter().any(is_read)
+    });
     let disturbs = |at: &usize| {
         backfills.iter().any(|backfill| is_disturbed(backfill, &filled, &changes[*at], members.contains(at)))
     };
@@ -78,7 +84,7 @@ pub(in crate::plan) fn plan_checked_replay(changes: &[RowChange], added: &Added,
     let is_apart = |next: usize| {
         next > last && (changes[next].transaction.is_none() || changes[next].transaction != changes[last].transaction)
     };
-    let is_checkable = !is_prefilled && next.is_none_or(is_apart);
+    let is_checkable = !is_prefilled && !is_restamped && next.is_none_or(is_apart);
     let ends_at = next.filter(|_| is_checkable).map(|next| changes[next].statement);
     Chain { members, catch_up: catch_up.filter(|_| is_checkable), ends_at }
 }
@@ -107,7 +113,10 @@ fn is_disturbed(backfill: &RowChange, filled: &BTreeSet<ColumnName>, change: &Ro
         let is_harmless = *verb == Verb::Delete && backfill.tables.contains(table);
         is_unnamed && !is_harmless && backfill.inputs.reads(table, None).is_some()
     };
+    // The replay of a move deletes copies and inserts them again, which their children would not survive.
+    let adds_children = backfill.moved.is_some() && backfill.tables.iter().any(|table| change.parents.contains(table));
     change.implied.iter().any(is_hit)
+        || adds_children
         || change.footprint.uses.written.iter().any(reaches_input)
         || !is_member && !change.footprint.opaque.is_empty()
 }
@@ -132,7 +141,7 @@ impl Replay {
             let is_query = tokens.iter().any(|token| token.is_any(sql, &["SELECT", "JOIN"]));
             if sql.is_empty() {
                 return Some("its text is not in the journal");
-            } else if (0..tokens.len()).any(is_volatile) {
+            } else if self.draws_defaults || (0..tokens.len()).any(is_volatile) {
                 return Some("it gives other values each time");
             } else if self.copies.is_none() && (is_query || update.parts.shown.is_some()) {
                 return Some("it reads other tables, which clients may change afterwards");

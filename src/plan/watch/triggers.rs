@@ -3,6 +3,7 @@
 use super::replay::changed_condition;
 use super::wanted::{Replayed, Writes};
 use crate::ddl::handler::{Handler, unsafe_handler};
+use crate::dml::Chunks;
 use crate::plan::facts::TableName;
 use crate::plan::{GuardObject, OWN_SESSION_VARIABLE, Replay};
 use crate::sql::quote_name;
@@ -160,18 +161,42 @@ impl WatchTriggers<'_> {
         }
         // The trigger records the key before it tests the lock, so that raising the fence can wait for uncommitted records.
         steps.push(reject(fenced.unwrap_or("FALSE"), name));
-        let trigger = format!("{name}_{}", event.to_ascii_lowercase());
-        let create = format!(
-            "CREATE OR REPLACE TRIGGER {}.{} AFTER {event} ON {} FOR EACH ROW BEGIN {} \
-             IF {OWN_SESSION_VARIABLE} IS NULL AND ({watched}) THEN {} END IF; END",
-            quote_name(&table.database),
-            quote_name(&trigger),
-            table.quoted(),
-            records.map_or_else(reject_only_handlers, RecordTable::handlers),
-            steps.join(" "),
-        );
-        GuardObject { database: table.database.clone(), name: trigger, create }
+        let handlers = records.map_or_else(reject_only_handlers, RecordTable::handlers);
+        after_trigger(table, (name, "", event), &handlers, watched, &steps.join(" "))
     }
+}
+
+/// The triggers on the new table of a move. They record what clients store there, under the key of its source row.
+pub(in crate::plan) fn triggers_on_copies(records: RecordTable<'_>, copies: &Chunks) -> Vec<GuardObject> {
+    let trigger = |(event, rows): (&str, &[&str])| {
+        let record = |row: &&str| {
+            let has_key = copies.key.iter().map(|column| format!("{row}{} IS NOT NULL", quote_name(&column.name)));
+            let insert = records.insert(WatchRecord::ClientValue, &copies.trigger_key_literals_sql(row));
+            format!("IF {} THEN {insert} END IF; ", Vec::from_iter(has_key).join(" AND "))
+        };
+        let steps = String::from_iter(rows.iter().map(record)) + &reject("TRUE", records.watch);
+        after_trigger(&copies.table, (records.watch, "copy", event), &records.handlers(), "TRUE", &steps)
+    };
+    [("INSERT", &["NEW."][..]), ("UPDATE", &["OLD.", "NEW."]), ("DELETE", &["OLD."])].map(trigger).into()
+}
+
+/// A trigger that runs `steps` for each write of a client that meets the condition.
+fn after_trigger(
+    table: &TableName,
+    (watch, role, event): (&str, &str, &str),
+    handlers: &str,
+    condition: &str,
+    steps: &str,
+) -> GuardObject {
+    let name = format!("{watch}_{role}{}", event.to_ascii_lowercase());
+    let create = format!(
+        "CREATE OR REPLACE TRIGGER {}.{} AFTER {event} ON {} FOR EACH ROW BEGIN {handlers} \
+         IF {OWN_SESSION_VARIABLE} IS NULL AND ({condition}) THEN {steps} END IF; END",
+        quote_name(&table.database),
+        quote_name(&name),
+        table.quoted(),
+    );
+    GuardObject { database: table.database.clone(), name, create }
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@
 use sha2::{Digest, Sha256};
 
 use super::source_check::MOST_FENCED_ROWS;
-use super::triggers::{RecordTable, WatchTriggers};
+use super::triggers::{RecordTable, WatchTriggers, triggers_on_copies};
 use super::wanted::{Purpose, Remover, Replayed, WantedWatch, Writes};
 use crate::ddl::Reason;
 use crate::plan::facts::TableName;
@@ -77,6 +77,10 @@ fn total_seconds(statements: &[PlannedStatement]) -> Option<f64> {
     statements.iter().map(|one| one.estimate.total_seconds).sum()
 }
 
+fn is_copied(statement: &PlannedStatement, table: &TableName) -> bool {
+    matches!(statement.method(), Method::ShadowTable | Method::PtOsc) && statement.effect.tables.contains(table)
+}
+
 /// Whether statements end so soon that clients can retry until then.
 fn is_brief(statements: &[PlannedStatement]) -> bool {
     const MAX_BRIEF_SECONDS: f64 = 2.0;
@@ -131,6 +135,13 @@ impl WantedWatch {
         // A stop ends a fence. Where the backfill can be checked, `resume` replays it on what clients have written since.
         let after_stop = self.replay.as_ref().filter(|it| it.replay.why_not_recomputable(analysis.dialect).is_none());
         let mut watch = self.watch(number, replay.or(after_stop), records.then_some(situation.home));
+        if let Some(copies) = watch.replay.as_ref().and_then(|replay| replay.copies.as_deref())
+            && copies.table.database == self.table.database
+            && !within.iter().any(|one| is_copied(one, &copies.table))
+        {
+            let records = RecordTable { home: situation.home, watch: &watch.name };
+            watch.triggers.extend(triggers_on_copies(records, copies));
+        }
         watch.replays_only_after_stop = replay.is_none() && after_stop.is_some();
         let unchecked = match (&watch.replay, self.fenced_source(within, situation)) {
             (Some(replay), _) if replay.needs_check() => {

@@ -29,7 +29,8 @@ pub(super) fn named_columns<'t>(
         names.extend(all.map(|token| token.unquoted(sql, dialect).into_owned()));
     }
     // An INSERT may fill all visible columns without naming them.
-    let is_implied = |column: &Column| replay.copies.is_some() && column.visibility == Visibility::Visible;
+    let is_target = replay.copies.as_ref().is_some_and(|copies| copies.table == parts.table);
+    let is_implied = |column: &Column| is_target && column.visibility == Visibility::Visible;
     let is_named = |column: &&Column| is_implied(column) || names.iter().any(|name| same_name(name, &column.name));
     table.columns.iter().filter(is_named).collect()
 }

@@ -91,6 +91,7 @@ pub(super) struct Judge {
     /// The answer of this `resume`. Only that can have been given after a look at the doubted rows.
     answer_to_stop: Option<Verdict>,
     /// Foreign keys fire no trigger. One changes what the backfill reads, deletes rows of its source, or changes its new columns.
+    /// One that changes the key counts as the last kind, because the record of a client's value stays behind under the old key.
     cascades_into_source: bool,
     cascades_into_rows: bool,
     cascades_into_new_columns: bool,
@@ -118,6 +119,8 @@ impl Judge {
                 .filter(changes_values)
                 .any(|key| columns.iter().any(|it| key.columns.contains(&it.id)))
         };
+        let key = replay.updates.iter().take(1).flat_map(|first| &first.parts.key);
+        let key = Vec::from_iter(key.filter_map(|part| source.column(&part.name)));
         let is_restamped = |column: &&Column| {
             let assigned = |sql| updated_columns(Verb::Update, sql, plan.dialect()).unwrap_or_default();
             column.on_update_now
@@ -129,7 +132,7 @@ impl Judge {
             answer_to_stop: answer_in(answers),
             cascades_into_source: cascades_into(&read),
             cascades_into_rows: source.foreign_keys.iter().any(ForeignKey::cascades),
-            cascades_into_new_columns: cascades_into(&filled),
+            cascades_into_new_columns: cascades_into(&filled) || replay.copies.is_none() && cascades_into(&key),
             distrusts_records: is_of_format_8 && read.iter().any(is_restamped),
             is_bypassed: false,
         }

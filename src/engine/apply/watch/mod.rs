@@ -3,5 +3,6 @@
 pub(crate) mod catch_up;
 mod fenced_source;
 pub(crate) mod signs;
+mod span;
 mod stops;
 pub(crate) mod write_watch;

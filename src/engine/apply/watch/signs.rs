@@ -5,7 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::write_watch::{live_watches, pass_bounds};
+use super::span::{live_watches, pass_bounds};
 use crate::cluster::facts::table_ids;
 use crate::cluster::{ClusterError, Session};
 use crate::ddl::ast::Kind;

@@ -1,6 +1,7 @@
 //! A watch is a set of triggers that record client writes to a table, or reject them while a fence is up. This module creates and
 //! removes watches, and raises and lowers their fences.
 
+use super::span::{all, live_watches, pass_bounds};
 use super::{fenced_source, signs};
 use crate::cluster::ClusterError;
 use crate::engine::apply::context::current_pass::CurrentPass;
@@ -11,7 +12,7 @@ use crate::engine::apply::replay::records::{self, Records};
 use crate::engine::apply::step::{guards, temporary_triggers};
 use crate::engine::apply::trigger_cache;
 use crate::engine::shadow_table::own_triggers::list_triggers;
-use crate::plan::{GuardObject, Method, Plan, RecordTable, WRITTEN_KEYS_TABLE, Watch, WatchRecord};
+use crate::plan::{GuardObject, Method, RecordTable, WRITTEN_KEYS_TABLE, Watch, WatchRecord};
 use crate::run::Answer;
 use crate::server_error;
 use crate::sql::{SessionSetup, TableName};
@@ -19,23 +20,6 @@ use crate::sql::{SessionSetup, TableName};
 /// Watch triggers are created with an empty `sql_mode`, because their literals are as SHOW CREATE TABLE prints them.
 pub(crate) fn empty_sql_mode_setup() -> SessionSetup {
     SessionSetup::NONE.set("sql_mode = ''")
-}
-
-/// Every watch, with the statement at which it ends.
-fn all(plan: &Plan) -> impl Iterator<Item = (usize, &Watch)> {
-    plan.statements.iter().flat_map(|statement| statement.watches.iter().map(|watch| (statement.index, watch)))
-}
-
-/// The indexes of the last statement of the previous pass, and of the current pass.
-pub(super) fn pass_bounds(pass: CurrentPass<'_>) -> (usize, usize) {
-    let last = |number: Option<usize>| pass.plan.passes.get(number?)?.statements.last().copied();
-    (last(pass.number.checked_sub(1)).unwrap_or(0), last(Some(pass.number)).unwrap_or(usize::MAX))
-}
-
-/// The watches that last into the present pass, each with the statement at which it ends.
-pub(super) fn live_watches<'a>(pass: CurrentPass<'a>) -> impl Iterator<Item = (usize, &'a Watch)> {
-    let (passed, last) = pass_bounds(pass);
-    all(pass.plan).filter(move |(until, watch)| *until > passed && watch.from <= last)
 }
 
 /// Before a pass: drops the triggers of watches that have ended, and creates those that begin. `has_begun`: an earlier process has
@@ -132,21 +116,31 @@ pub(super) async fn restore_triggers(cx: &mut Context<'_>, watch: &Watch) -> Res
     if signs::has_renamed_table(cx, watch) {
         return Ok(());
     }
-    let (planned, mut in_place) = (planned_triggers(cx, watch), Vec::new());
+    let planned = planned_triggers(cx, watch);
+    let copies = watch.replay.as_ref().and_then(|replay| replay.copies.as_deref());
+    let tables = Vec::from_iter([&watch.table].into_iter().chain(copies.map(|copies| &copies.table)));
+    let mut in_place = Vec::new();
     for node in 0..cx.nodes.len() {
-        let there = list_triggers(cx.nodes.observer(node).await?, &watch.table).await?;
-        let is_in_place = |trigger: &&GuardObject| there.iter().any(|(it, _)| it.name == trigger.name);
-        in_place.extend(planned.iter().filter(is_in_place).map(|trigger| (trigger.name.as_str(), node)));
+        for table in &tables {
+            let there = list_triggers(cx.nodes.observer(node).await?, table).await?;
+            let ours = planned.iter().filter(|trigger| there.iter().any(|(it, _)| it.name == trigger.name));
+            in_place.extend(ours.map(|trigger| (*table, trigger.name.as_str(), node)));
+        }
         // A table that was renamed has taken its triggers along, and they block their names.
-        guards::remove(cx, node..node + 1, planned.iter().filter(|trigger| !is_in_place(trigger))).await?;
+        let is_astray =
+            |trigger: &&GuardObject| !in_place.iter().any(|(_, name, at)| *name == trigger.name && *at == node);
+        guards::remove(cx, node..node + 1, planned.iter().filter(is_astray)).await?;
     }
     let planned_body = |name: &str, present: &str| {
         let create = planned.iter().find(|trigger| trigger.name == name).map(|trigger| &trigger.create);
         create.and_then(|create| create.split_once(" FOR EACH ROW ")).map_or(present, |(_, body)| body).to_owned()
     };
-    temporary_triggers::rewrite(cx, &watch.table, &in_place, planned_body).await?;
     add_missing(cx, watch).await?;
-    trigger_cache::reload(cx, &watch.table).await;
+    for table in tables {
+        let on_it = in_place.iter().filter(|(on, ..)| *on == table).map(|(_, name, node)| (*name, *node));
+        temporary_triggers::rewrite(cx, table, &Vec::from_iter(on_it), planned_body).await?;
+        trigger_cache::reload(cx, table).await;
+    }
     Ok(())
 }
 

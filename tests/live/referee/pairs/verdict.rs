@@ -22,6 +22,8 @@ const CLAIMED_PAGES: u64 = 10_000;
 
 /// What `resume` says if clients have written past a fence, and the backfill cannot be replayed.
 const WRITTEN_PAST_FENCE: &str = "while the run stood still";
+/// What a second start of `migrate` asks if the first one has ended during a statement of the tool's own. Only a person can answer.
+const COMMIT_UNKNOWN: &str = "it is unknown whether it was committed";
 /// Errors that `docs/troubleshooting/errors.md` gives clients beside any migration, with words of their message.
 const STATED_ERRORS: [(u16, &str); 2] = [(1020, "Record has changed"), (1064, "has an error in its body")];
 
@@ -129,7 +131,8 @@ impl Hearing<'_> {
         let (nodes, ignored) = (self.servers.cluster.nodes(), self.case.words("ignore"));
         let end = self.end();
         if matches!(end, End::Stranded) {
-            return Ok(Verdict::new(Outcome::Stranded, String::new()));
+            let is_asked = self.story.attempts[0].was_hit && self.story.last().says(COMMIT_UNKNOWN);
+            return Ok(Verdict::new(if is_asked { Outcome::Asked } else { Outcome::Stranded }, String::new()));
         }
         let wrong = if self.story.attempts.len() == 1 { Outcome::Different } else { Outcome::Harmed };
         let after =
