@@ -156,7 +156,7 @@ async fn a_value_from_before_the_triggers_is_a_clients() -> Outcome {
     let writes = "UPDATE t SET cents = 1 WHERE id = '1'; INSERT INTO t (id, total) VALUES ('0', 5)";
     sandbox.nodes()[1].execute_in("sc_early", writes).await?;
     schema(&sandbox, &["resume"]).expect_code(0);
-    assert!(run.until("paused", 2));
+    assert!(run.until("paused", 1));
     schema(&sandbox, &["resume"]).expect_code(0);
     assert_eq!(run.end(), 0);
     assert_eq!(cents(&sandbox, "sc_early", "'0', '1'").await, "500,1");

@@ -34,7 +34,7 @@ impl Watch {
 
 /// Whether a requested watch gets its triggers, is skipped, or makes the plan refuse the statement.
 enum Outcome {
-    Watched(Watch, Vec<Reason>),
+    Watched(Box<Watch>, Vec<Reason>),
     /// No triggers are created. The reason, if any, tells the user so.
     Unwatched(Option<Reason>),
     Refused(Reason),
@@ -59,7 +59,7 @@ pub(crate) fn attach_watches(analyses: &[Analysis], planned: &mut [PlannedStatem
         let Some(statement) = within.last_mut().filter(|last| last.method() != Method::Refuse) else { continue };
         match outcome {
             Outcome::Watched(watch, mut reasons) => {
-                statement.watches.push(watch);
+                statement.watches.push(*watch);
                 reasons.retain(|reason| !statement.reasons.contains(reason));
                 statement.reasons.extend(reasons);
             }
@@ -162,7 +162,7 @@ impl WantedWatch {
             );
             Reason::new(ReasonCode::BackfillUnchecked, text)
         });
-        Outcome::Watched(watch, [reason].into_iter().chain(unchecked).collect())
+        Outcome::Watched(Box::new(watch), [reason].into_iter().chain(unchecked).collect())
     }
 
     /// The source that is compared before it is destroyed, or why it cannot be. `None` if this watch has no such source.
