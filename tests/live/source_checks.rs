@@ -43,7 +43,8 @@ const ORDERS: &str = "CREATE TABLE t (id VARBINARY(9) PRIMARY KEY, total DECIMAL
 async fn past_the_triggers(sandbox: &Sandbox, database: &str, writes: &str) -> Outcome {
     let emptied = format!(
         "SELECT GROUP_CONCAT('CREATE OR REPLACE TRIGGER ', trigger_name, ' AFTER ', event_manipulation, ' ON t FOR EACH ROW DO 0' \
-         SEPARATOR '; ') FROM information_schema.triggers WHERE trigger_schema = '{database}' AND trigger_name LIKE 'galera%'"
+         SEPARATOR '; ') FROM information_schema.triggers WHERE trigger_schema = '{database}' AND event_object_table = 't' \
+         AND trigger_name LIKE 'galera%'"
     );
     let emptied = value(sandbox, &emptied).await?;
     assert!(!emptied.is_empty());

@@ -557,7 +557,7 @@ mod tests {
             (
                 &TRIGGER.replace("NEW.n", "NEW.new"),
                 "UPDATE t SET new = old; DROP TRIGGER r",
-                "replay t 3-4 x1, fence t 4-5",
+                "replay t 3-4 x2, fence t 4-5",
             ),
             (TRIGGER, "UPDATE t SET new = old", "replay t 3-4 x1"),
             (TRIGGER, "UPDATE t SET new = CONCAT(old, n)", "fence t 3-4"),
