@@ -32,7 +32,8 @@ pub enum Outcome {
     Failed,
     /// It ran, and kept rows that the plain server is known to lose.
     ServerBug,
-    /// It stopped to ask about values that a client has written back, and left the same after the answer.
+    /// It stopped to ask about values that a client has written back, and left the same after the answer. Or, after a fault
+    /// under `migrate`, about a statement whose outcome is unknown.
     Asked,
     /// Clients wrote past a fence after an injected fault. `abort` has ended the run, and the source holds their writes.
     Aborted,

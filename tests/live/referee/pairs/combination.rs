@@ -188,6 +188,14 @@ impl Combination {
             ("<old key>", list(key, |(name, ..)| format!("OLD.{name}"))),
             ("<reference>", list(key, |(name, ..)| format!("t_{name}"))),
             ("<reference columns>", list(key, |(name, kind, _)| format!("t_{name} {}", bare(kind)))),
+            (
+                "<own parent>",
+                if self.all(|it| it.child).contains(&"t") {
+                    format!(", {}", list(key, |(name, ..)| format!("t_{name}")))
+                } else {
+                    String::new()
+                },
+            ),
             ("<columns>", list(&self.written(), |(name, ..)| (*name).into())),
             ("<own row>", values(&self.written(), "9999")),
             ("<numbers>", format!("seq_2_to_{}_step_2", 2 * self.policy.rows)),

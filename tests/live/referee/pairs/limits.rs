@@ -54,7 +54,9 @@ pub const LIMITS: &[Limit] = &[
         name: "replay-fires-triggers",
         applies: |it| !it.all(|it| it.triggers_write).is_empty() && matches!(it.shape.kind, Kind::Move | Kind::Fill),
         excuses: Excuse::Row(|evidence, row| {
-            evidence.plan_gives("backfill-replayed") && evidence.lists("triggers write", row) && row.is_surplus()
+            let has_replay = evidence.plan_gives("backfill-replayed")
+                || evidence.was_stopped && evidence.plan_gives("replays_only_after_stop");
+            has_replay && evidence.lists("triggers write", row) && row.is_surplus()
         }),
     },
     // A backfill skips a row whose new columns a client has written, so the table's UPDATE triggers run once less on it.
@@ -98,6 +100,8 @@ pub struct Evidence<'a> {
     /// The plans in the journal.
     pub plans: &'a str,
     pub was_chunked: bool,
+    /// The case's fault has ended the first command.
+    pub was_stopped: bool,
     /// The keys of the rows of `t` that the client's writes change.
     pub written: BTreeSet<String>,
 }

@@ -162,7 +162,8 @@ pub const SHAPES: &[Shape] = &[
     Shape {
         name: "table-swap",
         sql: "CREATE TABLE t_new LIKE t; ALTER TABLE t_new MODIFY src BIGINT NOT NULL; \
-              INSERT INTO t_new (<columns>) SELECT <columns> FROM t; RENAME TABLE t TO t_old, t_new TO t; DROP TABLE t_old",
+              INSERT INTO t_new (<columns><own parent>) SELECT <columns><own parent> FROM t; \
+              RENAME TABLE t TO t_old, t_new TO t; DROP TABLE t_old",
         fills: "t t_new",
         errors: "1146",
         ..MOVE
@@ -184,6 +185,8 @@ pub const SHAPES: &[Shape] = &[
         table: Trait { constraints: "KEY of_code (code)", ..PLAIN },
         sql: "DELETE later FROM t later JOIN t earlier ON earlier.code = later.code AND earlier.qty < later.qty; \
               ALTER TABLE t DROP KEY of_code, ADD UNIQUE KEY one_code (code)",
+        // Some of the client's new rows repeat a code, which is valid only before the migration.
+        errors: "1062",
         ..IN_PLACE
     },
     Shape {

@@ -217,7 +217,9 @@ impl Hearing<'_> {
         let (untouched, written) = (self.twin("", "", "").await?, self.twin("", &self.writes(), "").await?);
         let written = written.zip(untouched).map(|(written, untouched)| written.differences(&[&untouched]));
         let written = written.into_iter().flatten().filter(|row| row.table == "t").map(|row| row.key).collect();
-        let evidence = Evidence { case: self.case, plans: self.plans, was_chunked: self.was_chunked, written };
+        let was_stopped = self.story.attempts[0].was_hit;
+        let evidence =
+            Evidence { case: self.case, plans: self.plans, was_chunked: self.was_chunked, was_stopped, written };
 
         let (mut limits, mut unexcused) = (BTreeSet::new(), Vec::new());
         for row in ours.differences(&twins.iter().map(|twin| &twin.snapshot).collect::<Vec<_>>()) {
