@@ -153,7 +153,7 @@ impl<'c> StatementAnalyzer<'c> {
         }
         backfill::group_into_transactions(&mut self.analyses);
         backfill::fence_locked_tables(&mut self.analyses, self.history.today());
-        backfill::key_gaps::fence_key_gaps(&mut self.analyses);
+        backfill::key_gaps::fence_key_gaps(&mut self.analyses, self.history.today());
         backfill::trigger_gaps::protect(&mut self.analyses, &self.programs);
         self.analyses
     }

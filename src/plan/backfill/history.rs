@@ -596,6 +596,11 @@ mod tests {
     fn a_fence_reaches_the_parents_that_cascade_into_its_source() {
         for (sql, expected) in [
             ("UPDATE child SET v = n; ALTER TABLE child DROP n", "fence child 2-3"),
+            (
+                "ALTER TABLE grandchild DROP FOREIGN KEY grandchild_ibfk_1; \
+                 ALTER TABLE grandchild ADD FOREIGN KEY (n) REFERENCES child (id) ON DELETE CASCADE",
+                "fence grandchild 2-3, fence child 2-3, fence a 2-3",
+            ),
             ("UPDATE child SET v = a; ALTER TABLE child DROP FOREIGN KEY of_a, DROP a", "fence child 2-3, fence a 2-3"),
             (
                 "INSERT INTO t (id) SELECT n FROM grandchild; TRUNCATE grandchild",

@@ -4,7 +4,8 @@
 //! should have cascaded even goes unnoticed. So a gap between statements in TOI gets a fence. For one that a roll, a copy or chunks
 //! prolong, `plan/shadow_table/swaps.rs` swaps the tables together, or asks.
 
-use crate::ddl::model::{ColumnId, ForeignKey, Table};
+use super::cascading_parents::{Held, cascading_writes};
+use crate::ddl::model::{Catalog, ColumnId, ForeignKey, Table};
 use crate::plan::Analysis;
 use crate::plan::facts::TableName;
 use crate::plan::shadow_table::{joins_alike, parent_of};
@@ -48,18 +49,21 @@ fn table_of(analysis: &Analysis) -> Option<&TableName> {
 }
 
 /// Requests triggers that block conflicting writes while a key is dropped. Tables that the migration creates need none.
-pub(in crate::plan) fn fence_key_gaps(analyses: &mut [Analysis]) {
+/// `today` is the schema before the migration.
+pub(in crate::plan) fn fence_key_gaps(analyses: &mut [Analysis], today: &Catalog) {
     let in_use = (0..analyses.len()).filter(|at| !analyses[*at].data.fresh);
     let gaps = in_use.flat_map(|at| key_gaps(analyses, at).into_iter().map(move |gap| (at, gap)));
-    let fences: Vec<_> = gaps.flat_map(|(at, gap)| gap.fences(analyses[at].index, analyses[gap.again].index)).collect();
+    let fences: Vec<_> =
+        gaps.flat_map(|(at, gap)| gap.fences(analyses[at].index, analyses[gap.again].index, today)).collect();
     for fence in fences {
         analyses[fence.until - 1].backfill.watches.push(fence);
     }
 }
 
 impl KeyGap<'_> {
-    /// Fences against the writes that the key would have checked or cascaded: on its table, and on a foreign key's parent.
-    fn fences(&self, from: usize, until: usize) -> Vec<WantedWatch> {
+    /// Fences against the writes that the key would have checked or cascaded: on its table, on a foreign key's parent, and on
+    /// the tables that cascade into that parent.
+    fn fences(&self, from: usize, until: usize, today: &Catalog) -> Vec<WantedWatch> {
         let fence = |table, fenced| {
             let purpose = Purpose::KeyGap { key: self.name.to_owned(), is_foreign: self.foreign_key.is_some() };
             WantedWatch { table, from, until, purpose, fenced, replay: None }
@@ -68,14 +72,17 @@ impl KeyGap<'_> {
             self.table.clone(),
             Writes { update: columns_changed_condition(&self.columns), delete: None, ..Writes::all() },
         );
-        let of_parent = self.foreign_key.map(|key| {
-            let parent = parent_of(self.table, key);
-            fence(
-                parent,
-                Writes { insert: None, update: columns_changed_condition(&key.parent_columns), ..Writes::all() },
-            )
-        });
-        [own].into_iter().chain(of_parent).collect()
+        let Some(key) = self.foreign_key else { return vec![own] };
+        let parent = parent_of(self.table, key);
+        let update = columns_changed_condition(&key.parent_columns);
+        let of_parent = fence(parent.clone(), Writes { insert: None, update, ..Writes::all() });
+        let held = Held { rows: true, columns: key.parent_columns.iter().map(|name| name.to_lowercase()).collect() };
+        let ancestors = cascading_writes(today, &parent, held).into_iter().filter(|(table, _)| *table != parent);
+        let of_ancestor = |(table, fenced)| WantedWatch {
+            purpose: Purpose::Cascade { into: parent.clone() },
+            ..fence(table, fenced)
+        };
+        [own, of_parent].into_iter().chain(ancestors.map(of_ancestor)).collect()
     }
 }
 

@@ -52,7 +52,7 @@ pub(in crate::plan) enum Purpose {
         /// A row that the chunks miss would lose its source. So the key is held even if the plan expects no chunks.
         loses_source: bool,
     },
-    /// A foreign key would carry a write to this table into a fenced source, and fire no trigger there.
+    /// A foreign key would carry a write to this table into a fenced one, and fire no trigger there.
     Cascade { into: TableName },
     /// A foreign key or unique index is off until a later statement adds it again.
     KeyGap { key: String, is_foreign: bool },

@@ -143,11 +143,16 @@ impl<'a> Records<'a> {
         Ok(())
     }
 
-    /// Without the hint a DELETE may scan the table. That would wait for each new record, and might never reach the last.
+    /// A scan would wait for each new record of an open transaction, and never reach the last. For a list that names most rows
+    /// the server scans even under FORCE INDEX (seen on 10.11.19), so a join looks each id up.
     pub(super) fn delete_sql(&self, ids: &[u64]) -> Vec<String> {
-        let list = |ids: &[u64]| Vec::from_iter(ids.iter().map(u64::to_string)).join(", ");
-        let delete =
-            |ids| format!("DELETE {0} FROM {0} FORCE INDEX (PRIMARY) WHERE id IN ({1})", self.table, list(ids));
+        let delete = |ids: &[u64]| {
+            let list = Vec::from_iter(ids.iter().map(|id| format!("SELECT {id} AS wanted"))).join(" UNION ALL ");
+            format!(
+                "DELETE {0} FROM ({list}) AS ids STRAIGHT_JOIN {0} FORCE INDEX (PRIMARY) ON id = wanted",
+                self.table
+            )
+        };
         ids.chunks(KEYS_PER_QUERY).map(delete).collect()
     }
 

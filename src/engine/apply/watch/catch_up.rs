@@ -160,11 +160,11 @@ async fn fence_and_drain_writes(cx: &mut Context<'_>, watches: &[&Watch]) -> Res
         let observer = cx.nodes.observer(node).await?;
         // Writes that no fence rejects go on adding records, so the wait needs an end.
         let next: u64 = observer.query_with(NEXT_ID, (&home, WRITTEN_KEYS_TABLE)).await?.scalar()?.unwrap_or(u64::MAX);
-        observer
-            .query(&format!(
-                "SELECT COUNT(*) FROM {records} FORCE INDEX (PRIMARY) WHERE id <= {next} LOCK IN SHARE MODE"
-            ))
-            .await?;
+        // The scan waits for each record up to the first later one. The server may drop a range that covers the whole table, but
+        // not a LIMIT; `id + 0` keeps it from skipping the earlier records.
+        let wait =
+            format!("SELECT 1 FROM {records} FORCE INDEX (PRIMARY) WHERE id + 0 >= {next} LIMIT 1 LOCK IN SHARE MODE");
+        observer.query(&wait).await?;
     }
     Ok(())
 }
