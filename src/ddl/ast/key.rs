@@ -103,6 +103,13 @@ pub enum ReferentialAction {
     NoAction,
 }
 
+impl ReferentialAction {
+    /// Whether the action changes or deletes rows of the child.
+    pub(crate) const fn cascades(self) -> bool {
+        matches!(self, Self::Cascade | Self::SetNull | Self::SetDefault)
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct References {
     /// From REFERENCES to the last action.

@@ -10,7 +10,7 @@ use super::preparation::Preparation;
 use super::rejected_writes::{Rejection, Writes};
 use super::render::{qualified, type_of};
 use super::signal::refusal;
-use crate::ddl::ast::{BaseType, Body, KeyType, Operation, ReferentialAction, Statement};
+use crate::ddl::ast::{BaseType, Body, KeyType, Operation, Statement};
 use crate::ddl::handler::Handler;
 use crate::ddl::model::{Applied, Check, Column, ColumnDefault, ColumnType, Table};
 use crate::server_error;
@@ -377,13 +377,7 @@ pub(super) fn check_constraint_guards(
     dialect: Dialect,
 ) -> Option<Vec<Guard>> {
     // What a parent's row changes here passes no trigger.
-    let by_parents = |id: &_| {
-        use ReferentialAction::{Cascade, SetDefault, SetNull};
-        let keys = before.foreign_keys.iter().filter(|key| key.columns.contains(id));
-        keys.into_iter().any(|key| {
-            matches!(key.on_delete, SetNull | SetDefault) || matches!(key.on_update, Cascade | SetNull | SetDefault)
-        })
-    };
+    let by_parents = |id: &_| before.foreign_keys.iter().any(|key| key.columns.contains(id) && key.changes_values());
     let is_named = |id: &_| {
         let (old, new) = (before.column_by_id(*id)?, after.column_by_id(*id)?);
         (is_client_written(old, new) && !by_parents(id)).then_some(())

@@ -86,8 +86,12 @@ pub struct ForeignKey {
 impl ForeignKey {
     /// Whether a change of the parent changes rows of the child.
     pub(crate) fn cascades(&self) -> bool {
-        use ReferentialAction::{Cascade, SetDefault, SetNull};
-        [self.on_delete, self.on_update].iter().any(|action| matches!(action, Cascade | SetNull | SetDefault))
+        self.on_delete.cascades() || self.on_update.cascades()
+    }
+
+    /// Whether a change of the parent gives the child's columns other values, which fires no trigger.
+    pub(crate) fn changes_values(&self) -> bool {
+        self.on_update.cascades() || self.on_delete.cascades() && self.on_delete != ReferentialAction::Cascade
     }
 }
 

@@ -3,10 +3,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::implied::cascades;
 use crate::ddl::ast::ReferentialAction;
 use crate::ddl::model::Catalog;
 use crate::plan::facts::TableName;
+use crate::plan::shadow_table::parent_of;
 use crate::plan::watch::replay::changed_condition;
 use crate::plan::watch::wanted::Writes;
 
@@ -27,15 +27,15 @@ pub(super) fn cascading_writes(catalog: &Catalog, table: &TableName, held: Held)
         for key in &child.foreign_keys {
             let mut columns = key.columns.iter().filter_map(|id| child.column_by_id(*id));
             let is_held = columns.any(|column| held.columns.contains(&column.name.to_lowercase()));
-            let parent = TableName::new(key.parent_database.as_ref().unwrap_or(&name.database), &key.parent_table);
+            let parent = parent_of(&name, key);
             let before = parents.get(&parent).cloned().unwrap_or_default();
             let mut now = before.clone();
             now.rows |= if key.on_delete == ReferentialAction::Cascade {
                 held.rows
             } else {
-                cascades(key.on_delete) && is_held
+                key.on_delete.cascades() && is_held
             };
-            if cascades(key.on_update) && is_held {
+            if key.on_update.cascades() && is_held {
                 now.columns.extend(key.parent_columns.iter().map(|column| column.to_lowercase()));
             }
             if now != before {

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use super::footprint::RowFootprint;
-use crate::ddl::ast::ReferentialAction;
 use crate::ddl::model::{Catalog, Table};
 use crate::dml::Verb;
+use crate::plan::shadow_table::parent_of;
 use crate::plan::watch::replay::ColumnName;
 use crate::sql::TableName;
 use crate::usage::lower;
@@ -47,9 +47,8 @@ pub(super) fn implied_changes(
     loop {
         let known = implied.len();
         for (name, child) in &tables {
-            for key in child.foreign_keys.iter().filter(|key| cascades(key.on_update)) {
-                let parent =
-                    lower(&TableName::new(key.parent_database.as_ref().unwrap_or(&name.database), &key.parent_table));
+            for key in child.foreign_keys.iter().filter(|key| key.on_update.cascades()) {
+                let parent = lower(&parent_of(name, key));
                 let mut referenced = key.parent_columns.iter().map(|column| (parent.clone(), column.to_lowercase()));
                 if referenced.any(|place| changed.contains(&place) || implied.contains(&place)) {
                     let columns = key.columns.iter().filter_map(|id| child.column_by_id(*id));
@@ -65,8 +64,4 @@ pub(super) fn implied_changes(
 
 fn name_of(table: &Table) -> Option<TableName> {
     Some(lower(&TableName::new(table.database.as_ref()?, &table.name)))
-}
-
-pub(super) const fn cascades(action: ReferentialAction) -> bool {
-    matches!(action, ReferentialAction::Cascade | ReferentialAction::SetNull | ReferentialAction::SetDefault)
 }

@@ -42,6 +42,7 @@
 //! | `follow` | `next`: each `Next:` is followed to the end, and `pairs` judges. Only such a case has the settings below |
 //! | `seems large` | a table whose statistics claim two million rows |
 //! | `fault` | `SIGKILL 20 ms after step 3`, or `SIGTERM`: a step is a line of progress |
+//! | `may ask` | `yes`: the run may stop to ask whether the values that clients have stored stay |
 //! | `limit` | a limit of `pairs/limits.rs` that may excuse a difference |
 //! | `fills`, `stamps`, `triggers write` | what its backfills, ON UPDATE, and the table's UPDATE triggers write, as `table` or `table.column` |
 
@@ -75,6 +76,7 @@ const SETTINGS: [&str; 31] = [
     "follow",
     "seems large",
     "fault",
+    "may ask",
     "limit",
     "fills",
     "stamps",

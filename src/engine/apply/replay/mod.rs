@@ -164,13 +164,16 @@ impl<'a> Replayer<'a> {
         self.look_again(cx).await
     }
 
+    /// A walk that only reads the source.
+    async fn scan_up_to(&mut self, last: Key) -> Result<KeyWalk<'a>, ClusterError> {
+        let size = ChunkSize::for_scan(self.open.session.round_trip());
+        Ok(KeyWalk::new(Ranges::of(&mut self.open.session, self.source).await?.for_reading(), size, None, last))
+    }
+
     async fn check_up_to(&mut self, cx: &mut Context<'_>, last: Key) -> Result<(), ClusterError> {
-        let session = &mut self.open.session;
-        let expected = estimated_rows(session, self.source).await?;
+        let expected = estimated_rows(&mut self.open.session, self.source).await?;
         let mut progress = ScanProgress::new(self.replay.statement, ScanKind::Proof, expected, 0);
-        let size = ChunkSize::for_scan(session.round_trip());
-        let mut walk = KeyWalk::new(Ranges::of(session, self.source).await?.for_reading(), size, None, last);
-        let mut rows = 0;
+        let (mut walk, mut rows) = (self.scan_up_to(last).await?, 0);
         while !walk.is_done() {
             let (end, began) = (walk.next_end(&mut self.open.session).await?, Instant::now());
             let suspects = self.copy.suspects(&mut self.open, walk.last_done_key(), &end).await?;
@@ -217,13 +220,9 @@ impl<'a> Replayer<'a> {
     /// Records the rows in which clients have stored a value before the triggers were there. The chunks may skip these rows, and
     /// the check could not tell who has written them.
     pub(crate) async fn record_earlier_values(&mut self, cx: &mut Context<'_>) -> Result<(), ClusterError> {
-        let session = &mut self.open.session;
-        let (Some(has_value), Some(last)) = (self.cells.has_value_condition(), last_key(session, self.source).await?)
-        else {
-            return Ok(());
-        };
-        let size = ChunkSize::for_scan(session.round_trip());
-        let mut walk = KeyWalk::new(Ranges::of(session, self.source).await?.for_reading(), size, None, last);
+        let Some(has_value) = self.cells.has_value_condition() else { return Ok(()) };
+        let Some(last) = last_key(&mut self.open.session, self.source).await? else { return Ok(()) };
+        let (mut walk, session) = (self.scan_up_to(last).await?, &mut self.open.session);
         while !walk.is_done() {
             let (end, began) = (walk.next_end(session).await?, Instant::now());
             let range = self.source.range(None, walk.last_done_key(), &end);

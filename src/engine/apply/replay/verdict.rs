@@ -10,7 +10,6 @@
 use super::cells::Values;
 use super::records::Row;
 use super::scratch_copy::named_columns;
-use crate::ddl::ast::ReferentialAction::{Cascade, SetDefault, SetNull};
 use crate::ddl::model::{Column, ForeignKey, Table, same_name};
 use crate::dml::{Verb, updated_columns};
 use crate::plan::{KEEP_CLIENT_VALUES, Plan, RECOMPUTE_VALUES, Replay, WatchRecord};
@@ -109,15 +108,9 @@ impl Judge {
         let is_filled =
             |column: &&Column| replay.copies.is_none() && filled.iter().any(|it| same_name(it, &column.name));
         let (filled, read): (Vec<&Column>, Vec<&Column>) = named.into_iter().flatten().partition(is_filled);
-        let changes_values = |key: &&ForeignKey| {
-            matches!(key.on_update, Cascade | SetNull | SetDefault) || matches!(key.on_delete, SetNull | SetDefault)
-        };
         let cascades_into = |columns: &[&Column]| {
-            source
-                .foreign_keys
-                .iter()
-                .filter(changes_values)
-                .any(|key| columns.iter().any(|it| key.columns.contains(&it.id)))
+            let mut keys = source.foreign_keys.iter().filter(|key| key.changes_values());
+            keys.any(|key| columns.iter().any(|it| key.columns.contains(&it.id)))
         };
         let key = replay.updates.iter().take(1).flat_map(|first| &first.parts.key);
         let key = Vec::from_iter(key.filter_map(|part| source.column(&part.name)));

@@ -55,6 +55,12 @@ const INSERT: &str = "INSERT INTO t (<columns>) VALUES (<values>)";
 const UPSERT: &str = "INSERT INTO t (<columns>) VALUES (<values>) ON DUPLICATE KEY UPDATE <write>";
 const REPLACE: &str = "REPLACE INTO t (<columns>) VALUES (<other values>)";
 const DELETE: &str = "DELETE FROM t WHERE <row><only before>";
+const OWNED: Trait = Trait {
+    first: "CREATE TABLE owner (id INT PRIMARY KEY); INSERT INTO owner SELECT seq FROM <numbers>",
+    columns: &[("owner", "INT", "IF(# % 4 = 0, #, NULL)")],
+    constraints: "CONSTRAINT t_owner FOREIGN KEY (owner) REFERENCES owner (id) <cascade>",
+    ..PLAIN
+};
 
 #[rustfmt::skip]
 pub const CLIENTS: &[Client] = &[
@@ -73,12 +79,13 @@ pub const CLIENTS: &[Client] = &[
     Client {
         name: "deletes-parents",
         statements: &[("DELETE FROM owner WHERE id = #", Row::Loaded)],
-        table: Trait {
-            first: "CREATE TABLE owner (id INT PRIMARY KEY); INSERT INTO owner SELECT seq FROM <numbers>",
-            columns: &[("owner", "INT", "IF(# % 4 = 0, #, NULL)")],
-            constraints: "CONSTRAINT t_owner FOREIGN KEY (owner) REFERENCES owner (id) <cascade>",
-            ..PLAIN
-        },
+        table: OWNED,
+        manner: Manner::Cascades,
+    },
+    Client {
+        name: "renumbers-parents",
+        statements: &[("UPDATE owner SET id = id + 20000 WHERE id = #", Row::Loaded)],
+        table: OWNED,
         manner: Manner::Cascades,
     },
     Client { name: "saves-whole-rows", statements: &[(UPDATE, Row::Loaded)], manner: Manner::SavesWholeRows, ..NONE },

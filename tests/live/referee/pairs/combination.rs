@@ -230,7 +230,7 @@ impl Combination {
         self.client.statements.iter().map(|(sql, row)| statement(sql, row.number(self.rounds()))).collect()
     }
 
-    fn client_settings(&self) -> [(&'static str, String); 7] {
+    fn client_settings(&self) -> [(&'static str, String); 8] {
         let manner = self.client.manner;
         // Two clients name a new column, which is not there from the start, or not yet on every node.
         let errors = match manner {
@@ -242,6 +242,7 @@ impl Combination {
             ("client habit", self.habit.name().into()),
             ("client session", self.session.client.into()),
             ("client saves", if manner == Manner::SavesWholeRows { "whole rows" } else { "" }.into()),
+            ("may ask", if manner == Manner::SavesWholeRows || self.shape.draws_defaults { "yes" } else { "" }.into()),
             ("client rounds", self.rounds().to_string()),
             ("client reconnects after", "300".into()),
             ("client twin", "between".into()),

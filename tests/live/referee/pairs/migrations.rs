@@ -19,6 +19,8 @@ pub struct Shape {
     pub errors: &'static str,
     /// The errors of a client that writes back what it has read a moment ago.
     pub stale_errors: &'static str,
+    /// No trigger can tell a new column's default from a value that a client has inserted.
+    pub draws_defaults: bool,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -43,6 +45,7 @@ const DEFINITION: Shape = Shape {
     write: "src = src + 251",
     errors: "",
     stale_errors: "",
+    draws_defaults: false,
 };
 const IN_PLACE: Shape = Shape { kind: Kind::InPlace, ..DEFINITION };
 const MOVE: Shape = Shape { kind: Kind::Move, errors: "1054", ..DEFINITION };
@@ -86,6 +89,15 @@ pub const SHAPES: &[Shape] = &[
               UPDATE t SET due = FROM_UNIXTIME(1600000000 + src)<where>; <drop>",
         fills: "t.due",
         alike: "due = FROM_UNIXTIME(1600000000 + src)",
+        ..MOVE
+    },
+    Shape {
+        name: "random-default",
+        table: Trait { ignore: "t.token", ..PLAIN },
+        sql: "ALTER TABLE t ADD cents BIGINT, ADD token CHAR(36) DEFAULT (UUID()); \
+              UPDATE t SET cents = src * 100, token = MD5(src) WHERE src > 40<and>; <drop>",
+        fills: "t.cents",
+        draws_defaults: true,
         ..MOVE
     },
     Shape {
@@ -160,6 +172,15 @@ pub const SHAPES: &[Shape] = &[
         ..MOVE
     },
     Shape {
+        name: "move-to-parent",
+        sql: "CREATE TABLE detail (<reference columns>, amount INT NOT NULL, PRIMARY KEY (<reference>)); \
+              CREATE TABLE remark (n INT PRIMARY KEY, <reference columns>, \
+              FOREIGN KEY (<reference>) REFERENCES detail (<reference>) <cascade>); \
+              INSERT INTO detail SELECT <key>, src FROM t<where>; <drop>",
+        fills: "detail",
+        ..MOVE
+    },
+    Shape {
         name: "table-swap",
         sql: "CREATE TABLE t_new LIKE t; ALTER TABLE t_new MODIFY src BIGINT NOT NULL; \
               INSERT INTO t_new (<columns><own parent>) SELECT <columns><own parent> FROM t; \
@@ -177,6 +198,16 @@ pub const SHAPES: &[Shape] = &[
         write: "name = CONCAT(name, '.')",
         errors: "1048 1364",
         ..TO_CENTS
+    },
+    Shape {
+        name: "fill-two-not-null",
+        sql: "ALTER TABLE t ADD cents BIGINT, ADD twice BIGINT; UPDATE t SET cents = src * 100, twice = qty * 2; \
+              ALTER TABLE t MODIFY twice BIGINT NOT NULL",
+        kind: Kind::Fill,
+        fills: "t.cents t.twice",
+        write: "name = CONCAT(name, '.')",
+        errors: "1048 1364",
+        ..DEFINITION
     },
     Shape { name: "purge", sql: "DELETE FROM t WHERE src > 40<and>", ..IN_PLACE },
     Shape { name: "raise", sql: "UPDATE t SET src = src * 2<where>", ..IN_PLACE },

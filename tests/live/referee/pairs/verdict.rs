@@ -191,7 +191,7 @@ impl Hearing<'_> {
         let after_fault = self.story.attempts[0].was_hit;
         attempt.ran.code == 0
             || attempt.was_hit
-            || (attempt.asks() && self.case.get("client saves").is_some())
+            || (attempt.asks() && self.case.get("may ask").is_some())
             || (after_fault && attempt.ran.code == 6 && attempt.says(WRITTEN_PAST_FENCE))
             // `migrate` can only ask about a statement by refusing it. Its `Next:` holds the answer.
             || attempt.error().is_some_and(|error| error.contains("needs your answer"))
