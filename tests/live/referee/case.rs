@@ -48,7 +48,7 @@
 
 use std::fmt;
 
-const SETTINGS: [&str; 31] = [
+const SETTINGS: [&str; 32] = [
     "tables",
     "expect",
     "tier",
