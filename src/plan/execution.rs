@@ -199,6 +199,17 @@ pub struct RowWork {
     /// The effects of the statement, where it is a CALL or a block.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub routine: Option<Routine>,
+    /// The triggers that hold a natural key if the run takes chunks after all, although the plan expects none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key_fence: Option<KeyFence>,
+}
+
+/// Triggers that reject changes of a table's primary key, while the run holds the lock `name`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeyFence {
+    pub name: String,
+    pub table: TableName,
+    pub triggers: Vec<GuardObject>,
 }
 
 impl RowWork {

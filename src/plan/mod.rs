@@ -64,7 +64,7 @@ pub use estimate::stall_model::StallModel;
 pub use estimate::work::{Job, WorkKind};
 pub(crate) use estimate::write_set::{MIN_CHUNK_ROWS, RowBytes, max_unchunked_rows};
 pub(crate) use estimate::{COPY_STALL_SECONDS, copy_seconds, roll_seconds};
-pub use execution::{ConversionWindow, Execution, GuardObject, Method, RowWork, ShadowColumn, TableGuards};
+pub use execution::{ConversionWindow, Execution, GuardObject, KeyFence, Method, RowWork, ShadowColumn, TableGuards};
 pub(crate) use method::advice::drop_refused_advice;
 pub use method::alternatives::alternatives;
 pub use method::connections::Connections;

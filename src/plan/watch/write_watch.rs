@@ -13,7 +13,7 @@ use crate::ddl::Reason;
 use crate::plan::facts::TableName;
 use crate::plan::shadow_table::swaps::FOREIGN_KEY_GAP;
 use crate::plan::{
-    Analysis, Execution, FencedSource, GUARD_PREFIX, Method, PlannedStatement, Situation, Strategy, Watch,
+    Analysis, Execution, FencedSource, GUARD_PREFIX, KeyFence, Method, PlannedStatement, Situation, Strategy, Watch,
 };
 use crate::reason_code::ReasonCode;
 use crate::text::{seconds, thousands};
@@ -56,7 +56,11 @@ pub(crate) fn attach_watches(analyses: &[Analysis], planned: &mut [PlannedStatem
             _ => true,
         };
         let outcome = wanted.outcome((number, records), analysis, within, situation);
+        let key_fence = wanted.fence_for_unplanned_chunks(number, within, situation);
         let Some(statement) = within.last_mut().filter(|last| last.method() != Method::Refuse) else { continue };
+        if let (Some(fence), Execution::Rows { rows }) = (key_fence, &mut statement.execution) {
+            rows.key_fence = Some(fence);
+        }
         match outcome {
             Outcome::Watched(watch, mut reasons) => {
                 statement.watches.push(*watch);
@@ -163,6 +167,20 @@ impl WantedWatch {
             Reason::new(ReasonCode::BackfillUnchecked, text)
         });
         Outcome::Watched(Box::new(watch), [reason].into_iter().chain(unchecked).collect())
+    }
+
+    /// The fence on a natural key that the plan leaves out. Conflicts with clients can still make the run take chunks.
+    fn fence_for_unplanned_chunks(
+        &self,
+        number: usize,
+        within: &[PlannedStatement],
+        situation: &Situation<'_>,
+    ) -> Option<KeyFence> {
+        let is_left_out = self.purpose == Purpose::Key { loses_source: false } && self.is_needless(within);
+        (is_left_out && self.objection(within, situation).is_none()).then(|| {
+            let Watch { name, table, triggers, .. } = self.watch(number, None, None);
+            KeyFence { name, table, triggers }
+        })
     }
 
     /// The source that is compared before it is destroyed, or why it cannot be. `None` if this watch has no such source.

@@ -53,6 +53,7 @@ use super::context::Context;
 use super::context::fence::Fence;
 use super::context::migration_session::{MigrationSession, TEXT_NOT_JOURNALED};
 use super::context::tool_request::RowsLeft;
+use super::watch::key_fence;
 use crate::cluster::{ClusterError, Outcome, Session};
 use crate::dml::{Chunks, UpdateShape, change};
 use crate::engine::runtime::reporter::Reporter;
@@ -152,10 +153,16 @@ pub(crate) async fn run_unit(cx: &mut Context<'_>, statements: &[&PlannedStateme
             attempts.objection.as_deref().or_else(|| statements.iter().find_map(|it| it.rows()?.whole.as_deref()));
         let done = match (&mark, chunked) {
             (Some(mark), _) if mark.done => Ok(Count::of(mark)),
-            (Some(_), _) if divisible.is_some() => chunks::run(cx, &mut open, &marks, first, mark).await,
+            (Some(_), _) if divisible.is_some() => {
+                Box::pin(key_fence::raise(cx, first)).await?;
+                chunks::run(cx, &mut open, &marks, first, mark).await
+            }
             _ if commits_itself => run_self_committing(cx, &mut open, &marks, statements, mark).await,
             (_, Some(scope)) => match trial_run::run(cx, &mut open, &scope).await {
-                Ok(()) => chunks::run_in(cx, &mut open, &marks, &scope, None).await,
+                Ok(()) => {
+                    Box::pin(key_fence::raise(cx, first)).await?;
+                    chunks::run_in(cx, &mut open, &marks, &scope, None).await
+                }
                 // In the server's own order of the rows there may be none.
                 Err(error) if error.code() == Some(server_error::DUP_ENTRY) && may_stay_whole(cx.plan, first) => {
                     open.session.close().await;

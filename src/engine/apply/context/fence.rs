@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use crate::cluster::lease::{BEAT, DEAD_AFTER};
 use crate::cluster::{ClusterError, RenewedLocks, quote_text};
 use crate::engine::apply::nodes::Nodes;
-use crate::plan::Watch;
+use crate::plan::{KeyFence, Watch};
 
 /// The state of the plan's watches (triggers that record or reject client writes): their fence, and which are created or removed.
 #[derive(Default)]
@@ -55,7 +55,16 @@ impl Holder {
 impl Fence {
     /// Makes the watch's triggers reject writes, by GET_LOCK on every node. Also retakes the locks of a lost connection.
     pub(crate) async fn raise(&mut self, nodes: &Nodes, watch: &Watch) -> Result<(), ClusterError> {
-        self.raised.insert(watch.name.clone(), !watch.narrow);
+        self.take_lock(nodes, &watch.name, !watch.narrow).await
+    }
+
+    /// The same for the triggers that hold a key.
+    pub(crate) async fn hold_key(&mut self, nodes: &Nodes, fence: &KeyFence) -> Result<(), ClusterError> {
+        self.take_lock(nodes, &fence.name, false).await
+    }
+
+    async fn take_lock(&mut self, nodes: &Nodes, name: &str, is_wide: bool) -> Result<(), ClusterError> {
+        self.raised.insert(name.to_owned(), is_wide);
         self.holders.resize_with(nodes.len(), || None);
         for (node, place) in self.holders.iter_mut().enumerate() {
             let holder = match place.take() {

@@ -5,7 +5,7 @@ use tokio::time::Instant;
 use crate::cluster::ClusterError;
 use crate::engine::apply::backfill::{Count, Stage, run_unit, stage_of, with_progress};
 use crate::engine::apply::context::{Context, answer_for_error};
-use crate::engine::apply::watch::{catch_up, write_watch};
+use crate::engine::apply::watch::{catch_up, key_fence, write_watch};
 use crate::event::Event;
 use crate::run::Answer;
 
@@ -21,6 +21,9 @@ pub(crate) async fn run(cx: &mut Context<'_>) -> Answer {
     match changed {
         Ok(count) => {
             write_watch::lower(cx.pass, &mut cx.watcher).await;
+            if let Err(error) = Box::pin(key_fence::remove(cx, statements.iter().copied())).await {
+                return answer_for_error(error);
+            }
             let statement = statements.last().map_or(0, |statement| statement.index);
             let (Count { changed: rows, chunks, .. }, seconds) = (count, started.elapsed().as_secs_f64());
             cx.report(Event::RowsFinished { statement, rows, seconds, chunks });

@@ -2,6 +2,7 @@
 
 pub(crate) mod catch_up;
 mod fenced_source;
+pub(crate) mod key_fence;
 pub(crate) mod signs;
 mod span;
 mod stops;

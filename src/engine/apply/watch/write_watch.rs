@@ -2,7 +2,7 @@
 //! removes watches, and raises and lowers their fences.
 
 use super::span::{all, live_watches, pass_bounds};
-use super::{fenced_source, signs};
+use super::{fenced_source, key_fence, signs};
 use crate::cluster::ClusterError;
 use crate::engine::apply::context::current_pass::CurrentPass;
 use crate::engine::apply::context::fence::Watcher;
@@ -31,7 +31,9 @@ pub(crate) async fn begin(cx: &mut Context<'_>, has_begun: bool) -> Result<(), A
 async fn try_begin(cx: &mut Context<'_>, has_begun: bool) -> Result<(), ClusterError> {
     let (passed, _) = pass_bounds(cx.pass);
     remove(cx, passed).await?;
-    let live = Vec::from_iter(live_watches(cx.pass).map(|(_, watch)| watch));
+    let mut live = Vec::from_iter(live_watches(cx.pass).map(|(_, watch)| watch));
+    // A source's rows are noted last, when the fences on its parents let no more cascade in.
+    live.sort_by_key(|watch| watch.fenced_source.is_some());
     raise(cx, live.iter().filter(|watch| watch.fences_throughout()).copied()).await?;
     signs::follow_own_ddl(cx).await?;
     for watch in live.into_iter().filter(|watch| watch.from > passed) {
@@ -221,6 +223,8 @@ pub(crate) async fn end(cx: &mut Context<'_>, for_good: bool) -> Result<(), Clus
         return Ok(());
     }
     remove(cx, usize::MAX).await?;
+    let statements = cx.pass.statements();
+    key_fence::remove(cx, statements).await?;
     if all(cx.plan).any(|(_, watch)| watch.records) {
         cx.change_journal(&format!("DROP TABLE IF EXISTS {}.{WRITTEN_KEYS_TABLE}", cx.run.writer.database())).await?;
     }

@@ -21,7 +21,7 @@ const CLAIMED_ROWS: u64 = 2_000_000;
 const CLAIMED_PAGES: u64 = 10_000;
 
 /// What `resume` says if clients have written past a fence, and the backfill cannot be replayed.
-const WRITTEN_PAST_FENCE: &str = "while the run stood still";
+const WRITTEN_PAST_FENCE: &str = "schema resume --accept copied-meanwhile";
 /// What a second start of `migrate` asks if the first one has ended during a statement of the tool's own. Only a person can answer.
 const COMMIT_UNKNOWN: &str = "it is unknown whether it was committed";
 /// Errors that `docs/troubleshooting/errors.md` gives clients beside any migration, with words of their message.
