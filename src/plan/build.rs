@@ -32,7 +32,8 @@ pub fn build(mut analyses: Vec<Analysis>, situation: &Situation<'_>) -> Plan {
     count_added_rows(&mut analyses, situation);
     let watching: Vec<Analysis> =
         analyses.iter().filter(|analysis| !analysis.backfill.watches.is_empty()).cloned().collect();
-    for watch in watching.iter().flat_map(|analysis| &analysis.backfill.watches) {
+    let late = watch::late::placed(&analyses, situation);
+    for watch in watching.iter().flat_map(|analysis| &analysis.backfill.watches).chain(late.iter().map(|it| &it.0)) {
         watch.mark_watched_changes(&mut analyses);
     }
     let to_innodb = analyses.iter().filter(|analysis| verify_rows::makes_innodb(analysis, situation));
@@ -54,6 +55,7 @@ pub fn build(mut analyses: Vec<Analysis>, situation: &Situation<'_>) -> Plan {
     index_roll::add_estimates_and_notes(&copy_times, &mut statements);
     add_cut_over_stalls(&mut statements, situation);
     watch::attach_watches(&watching, &mut statements, situation);
+    watch::late::attach(late, &mut statements, situation);
     keep_old::withdraw_where_unsafe(&mut statements);
     keep_old::end_revertible_swaps(&mut statements, situation);
     verify_rows::attach_row_comparisons(&mut statements, &to_innodb, situation);
@@ -288,7 +290,7 @@ fn execution(analysis: &mut Analysis, decision: &Decision, size: Size, situation
 
 fn guards(analysis: &Analysis, situation: &Situation<'_>) -> Option<TableGuards> {
     let mut guards = analysis.methods.rolling.guards.clone();
-    if analysis.backfill.watches.iter().any(|watch| watch.replays()) {
+    if analysis.backfill.watches.iter().any(|watch| watch.replays()) || !situation.late_watches.is_empty() {
         // A replay resets its columns to NULL, and fills them again in the same transaction.
         guards.iter_mut().for_each(|guard| guard.let_nulls_pass(&format!("{OWN_SESSION_VARIABLE} IS NOT NULL")));
     }

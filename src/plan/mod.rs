@@ -14,6 +14,7 @@ pub mod known_problems;
 mod method;
 mod new_tables;
 mod overtaking;
+pub(crate) mod past;
 mod policy;
 mod privileges;
 mod quorum;
@@ -48,7 +49,7 @@ pub(crate) use analyze::texts::{named_in_plan, reanalyze};
 pub(crate) use analyze::time_zone::{UTC_OFFSETS, zones_differ};
 pub(crate) use analyze::unreplicated_tables::{SchemaSoFar, is_unreplicated, not_replicated, replicates_by_text};
 pub(crate) use analyze::wsrep_mode::why_wsrep_mode_refuses;
-pub(crate) use backfill::locked_tables;
+pub(crate) use backfill::{SourceColumn, locked_tables};
 pub(crate) use batches::{Batch, batch_lengths, note_batch_starts};
 pub use build::build;
 pub(crate) use build::{LARGE_WRITE_SET, PURGE_STOPS, ROWS_UNCHECKED};
@@ -105,6 +106,7 @@ pub use script::sent::SentSql;
 pub use seal::FORMAT;
 pub use shadow_table::inflow::Inflow;
 pub use shadow_table::revertible_swap::{OldTable, RevertibleSwap, SwapBack, SwapId};
+pub(crate) use shadow_table::swaps::FOREIGN_KEY_GAP;
 pub use shadow_table::{
     AlterStep, KeyNames, KeyStage, Keyless, LateIndexes, Link, Mirror, RangeProof, RowCopy, ShadowLink, ShadowTable,
     with_row_variables,
@@ -112,11 +114,13 @@ pub use shadow_table::{
 pub use situation::Situation;
 pub(crate) use steps::{CopyStage, CopyStep, NewIndexes, PassStep};
 pub use types::{
-    Basis, Cascade, Deletion, Dependent, Destroyed, Estimate, FencedSource, Idempotence, Keeps, LeftTable, OldText,
-    Override, Pass, Plan, PlannedStatement, Replay, ReplayedColumn, ReplayedUpdate, ScratchResult, ServerChoice,
-    SessionStep, Split, SplitStatement, StatementEffect, StatementSource, Sweep, Watch, Writer,
+    Basis, Cascade, Deletion, Dependent, Destroyed, Earlier, EarlierFill, Estimate, FencedSource, Idempotence, Keeps,
+    LeftTable, OldText, Override, Pass, Plan, PlannedStatement, Replay, ReplayedColumn, ReplayedUpdate, ScratchResult,
+    ServerChoice, SessionStep, Split, SplitStatement, StatementEffect, StatementSource, Sweep, Watch, Writer,
 };
 pub use watch::WantedWatch;
+pub use watch::late::LateWatch;
+pub(crate) use watch::late::defer_null_checks;
 pub(crate) use watch::{
     COPIED_MEANWHILE, KEEP_CLIENT_VALUES, LOCK_RELEASED, RECOMPUTE_VALUES, RecordTable, SourceCheck, UNFENCED_ENDING,
     WRITTEN_KEYS_TABLE, WatchRecord,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::facts::{TableFacts, TableName};
-use super::{Analysis, Override, Policy, Rates, RevertibleSwap, Rolling, Strategy, SwapBack};
+use super::{Analysis, LateWatch, Override, Policy, Rates, RevertibleSwap, Rolling, Strategy, SwapBack};
 use crate::ddl::Reason;
 
 static NO_SIZES: BTreeMap<TableName, TableFacts> = BTreeMap::new();
@@ -51,6 +51,8 @@ pub struct Situation<'a> {
     pub revertible_swaps: &'a [RevertibleSwap],
     /// For a revert: the `revertible_swaps` whose old tables it swaps back in.
     pub swaps_back: &'a [SwapBack],
+    /// Under `migrate`: the watches that the tool's earlier statements need before this one.
+    pub late_watches: &'a [LateWatch],
 }
 
 impl<'a> Situation<'a> {
@@ -77,6 +79,7 @@ impl<'a> Situation<'a> {
             no_triggers: &NO_TABLES,
             revertible_swaps: &[],
             swaps_back: &[],
+            late_watches: &[],
         }
     }
 

@@ -716,6 +716,28 @@ pub struct Watch {
     /// Without a replay: what is compared before it is destroyed, to show that no write has passed the fence.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fenced_source: Option<FencedSource>,
+    /// Under `migrate`: the statements that this watch is for ran before its plan.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub earlier: Option<Earlier>,
+}
+
+/// What a migration tool has done with a source before a watch on it began.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Earlier {
+    /// A fill that can be replayed. Fingerprints of what it has stored show which values are those of clients.
+    Fill(EarlierFill),
+    /// Any other use. The query gave these checksums when the source was read.
+    Read { query: String, checksums: Vec<String> },
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EarlierFill {
+    /// The name under which its fingerprints are kept.
+    pub id: String,
+    /// The default database, and the SETs that give a session the settings of the tool's.
+    pub database: Option<String>,
+    pub settings: Vec<String>,
 }
 
 /// The source of a backfill that a fence keeps unchanged. Its rows are compared with what they were when the fence went up.

@@ -100,14 +100,23 @@ pub(crate) fn plain_query(sql: &str, dialect: Dialect) -> (QueryForm, String) {
         form = QueryForm::Counted;
     }
     simplify(&mut pieces);
-    let mut text = String::with_capacity(sql.len());
-    for piece in &pieces {
+    (form, joined(&pieces))
+}
+
+/// The statement without its values, so that the rounds of a loop have the same text.
+pub(crate) fn shape_of(sql: &str, dialect: Dialect) -> String {
+    joined(&plain_tokens(sql, dialect))
+}
+
+fn joined(pieces: &[PlainToken]) -> String {
+    let mut text = String::new();
+    for piece in pieces {
         if piece.apart {
             text.push(' ');
         }
         text.push_str(&piece.text);
     }
-    (form, text)
+    text
 }
 
 /// Literals and variables as such that every parser knows, names in backquotes, no comments.

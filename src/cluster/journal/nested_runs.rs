@@ -71,6 +71,14 @@ impl Journal {
         self.session().await?.query(&sql).await.map(drop)
     }
 
+    /// Deletes such a list, in small write sets.
+    pub(crate) async fn delete_list(&mut self, list: &str) -> Result<(), ClusterError> {
+        let sql =
+            format!("DELETE FROM {}.journal WHERE run = {} ORDER BY seq LIMIT 4", self.database, quote_text(list));
+        while self.session().await?.execute(&sql, None).await?.affected_rows > 0 {}
+        Ok(())
+    }
+
     /// The last runs of `migrate`, newest first, without those that have ended with no change and no effect on earlier ones.
     pub(crate) async fn recent_migrate_runs(&mut self, limit: u32) -> Result<Vec<RunRow>, ClusterError> {
         let filter =

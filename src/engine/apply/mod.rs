@@ -5,7 +5,7 @@ pub(crate) mod context;
 pub(crate) mod lifecycle;
 pub(crate) mod method;
 pub(crate) mod nodes;
-mod replay;
+pub(crate) mod replay;
 pub(crate) mod resume;
 pub(crate) mod safeguard;
 pub(crate) mod sender;

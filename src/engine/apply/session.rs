@@ -38,9 +38,19 @@ impl MigrationSession {
         plan: &Plan,
         statement: &PlannedStatement,
     ) -> Result<Self, ClusterError> {
+        Self::open_with(nodes, plan, statement.source.database.as_ref(), &statement.source.session).await
+    }
+
+    /// Opens a separate session with this default database, and runs these SETs in it.
+    pub(crate) async fn open_with(
+        nodes: &Nodes,
+        plan: &Plan,
+        database: Option<&String>,
+        settings: &[String],
+    ) -> Result<Self, ClusterError> {
         let mut new = Self::new(plan, nodes.writer_session().await?, &[]).await?;
-        new.use_database(statement.source.database.as_ref()).await?;
-        for sql in &statement.source.session {
+        new.use_database(database).await?;
+        for sql in settings {
             new.set(sql).await?;
         }
         new.done = usize::MAX;

@@ -58,7 +58,7 @@ use crate::migration::{Direction, FileSummary, Text, Unreadable};
 use crate::plan::check::{Finding, Stage, Verdict, would_never_catch_up};
 use crate::plan::files::planned::PlannedFiles;
 use crate::plan::{
-    Analyzer, Method, Named, Override, Plan, PlannedStatement, Rates, SwapBack, named_in_plan, reanalyze,
+    Analyzer, LateWatch, Method, Named, Override, Plan, PlannedStatement, Rates, SwapBack, named_in_plan, reanalyze,
 };
 use crate::sql::{Dialect, ServerVersion, secrets};
 
@@ -92,6 +92,8 @@ pub struct Request {
     pub keeps_values: bool,
     /// The node and thread id of sessions that are no clients: those of `schema migrate` and of its tool.
     pub aside: Vec<(String, u64)>,
+    /// The watches that the earlier statements of that tool need before this one.
+    pub late_watches: Vec<LateWatch>,
 }
 
 /// Whether files that have run in a database are left out.
@@ -143,6 +145,7 @@ impl Request {
             swaps_back: Vec::new(),
             keeps_values: false,
             aside: Vec::new(),
+            late_watches: Vec::new(),
         }
     }
 
@@ -177,6 +180,7 @@ struct Choices<'a> {
     swaps_back: &'a [SwapBack],
     keeps_values: bool,
     aside: &'a [(String, u64)],
+    late_watches: &'a [LateWatch],
 }
 
 /// Plans on a live cluster. Reads only.
@@ -204,6 +208,7 @@ pub fn plan<'a>(
                 swaps_back,
                 keeps_values,
                 aside: &request.aside,
+                late_watches: &request.late_watches,
             },
         )
         .await?;
@@ -278,6 +283,7 @@ pub(crate) fn recheck<'a>(
             swaps_back: &[],
             keeps_values: false,
             aside: &[],
+            late_watches: &[],
         };
         let planning = Planning::observe(connector, settings, choices).await?;
         saved.collect_secrets();

@@ -32,9 +32,9 @@ use crate::plan::roll_order::BYPASS_CHECK;
 use crate::plan::script::spellings::note_spellings;
 use crate::plan::setup_notes::CHANGE_ACCOUNT_ADVICE;
 use crate::plan::{
-    Analysis, Analyzer, Keeping, NO_BALANCER, Named, PURGE_STOPS, Plan, PlannedStatement, RevertibleSwap, Situation,
-    TableGuards, UnqualifiedName, WantedWatch, accounts, build, defer_row_checks, drop_refused_advice,
-    note_batch_starts, note_implicit_definer,
+    Analysis, Analyzer, Keeping, LateWatch, NO_BALANCER, Named, PURGE_STOPS, Plan, PlannedStatement, RevertibleSwap,
+    Situation, TableGuards, UnqualifiedName, WantedWatch, accounts, build, defer_null_checks, defer_row_checks,
+    drop_refused_advice, note_batch_starts, note_implicit_definer,
 };
 use crate::reason_code::{ReasonCode, RowDefect};
 use crate::text::shell_word;
@@ -160,6 +160,7 @@ impl<'a> Planning<'a> {
             memory: smallest_buffer_pool(&self.cluster.nodes),
             revertible_swaps: self.revertible_swaps.as_deref().unwrap_or_default(),
             swaps_back: self.choices.swaps_back,
+            late_watches: self.choices.late_watches,
             ..Situation::new(&self.server.version_text, &self.settings.policy, &self.settings.journal.database)
         }
     }
@@ -217,6 +218,7 @@ impl<'a> Planning<'a> {
         refused: BTreeMap<usize, Reason>,
     ) -> Obstacles {
         defer_row_checks(analyses, &tables.sizes);
+        defer_null_checks(analyses, self.choices.late_watches);
         let mut obstacles = Obstacles::default();
         let situation = self.situation(&tables.sizes);
         for analysis in analyses.iter_mut().filter(|it| it.is_valid_change()) {
@@ -277,6 +279,7 @@ impl<'a> Planning<'a> {
         guards::annotate(connector, self.settings, all, tables, analyses).await;
         obstacles.unguardable = guards::why_unguardable(connector, self.quietest, all, tables, analyses).await;
         let watched = analyses.iter().flat_map(|analysis| &analysis.backfill.watches).map(WantedWatch::table);
+        let watched = watched.chain(self.choices.late_watches.iter().map(LateWatch::table));
         let objection = |table: &TableName| seen_nodes(all).find_map(|(_, facts)| TableGuards::objection(table, facts));
         obstacles.no_triggers = watched.filter_map(|table| Some((table.clone(), objection(table)?))).collect();
         Ok(())

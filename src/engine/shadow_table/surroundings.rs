@@ -65,7 +65,7 @@ pub(super) async fn incoming_keys(
     Ok(Ok(keys))
 }
 
-pub(super) async fn show_create(session: &mut Session, table: &TableName) -> Result<String, ClusterError> {
+pub(crate) async fn show_create(session: &mut Session, table: &TableName) -> Result<String, ClusterError> {
     let rows = session.query(&format!("SET STATEMENT sql_mode = '' FOR SHOW CREATE TABLE {}", table.quoted())).await?;
     Ok(rows.first().map(|row| row.get(1)).transpose()?.unwrap_or_default())
 }

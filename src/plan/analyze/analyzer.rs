@@ -158,6 +158,11 @@ impl<'c> StatementAnalyzer<'c> {
         self.analyses
     }
 
+    /// The analyses so far, the row changes among them, and the schema that they leave.
+    pub(in crate::plan) fn so_far(&mut self) -> (&[Analysis], &mut RowHistory, &Catalog) {
+        (&self.analyses, &mut self.history, self.catalog)
+    }
+
     /// Parses and analyzes the next statement.
     pub(crate) fn add_statement(&mut self, input: Input<'_>) {
         let Input { file, tenant, position, text, dialect, database, known, part_of, written: users, steps, routine } =
@@ -191,7 +196,7 @@ impl<'c> StatementAnalyzer<'c> {
                     // With LIMIT 0 the statement only creates the table, and a separate INSERT fills it.
                     && !text.ends_with(" LIMIT 0")
                 {
-                    self.history.record_create_select(&analysis, query.of(text), self.catalog);
+                    self.history.record_query(&analysis, query.of(text), self.catalog);
                 }
             }
             StatementRole::Session => steps.push(self.track_session_step(&tree, text, dialect, database)),

@@ -39,10 +39,12 @@ pub(crate) struct RowHistory {
     pub(super) renames: Renames,
     pub(super) changes: Vec<RowChange>,
     /// The added columns. A replay may reset them, because the application does not know them yet.
-    added: Added,
+    pub(super) added: Added,
     /// The columns that have been dropped or renamed, so that no trigger can name them.
     pub(super) gone_columns: BTreeSet<ColumnName>,
     unfilled: Unfilled,
+    /// What the last statement has removed, each with the number of an earlier one that has read it.
+    pub(in crate::plan) exposed: Vec<(Removed, usize)>,
 }
 
 /// What a row change needs so that no write of a client is lost.
@@ -68,6 +70,7 @@ impl RowHistory {
             added: BTreeMap::new(),
             gone_columns: BTreeSet::new(),
             unfilled: Unfilled::default(),
+            exposed: Vec::new(),
         }
     }
 
@@ -110,7 +113,9 @@ impl RowHistory {
         let parts = parts.filter(|_| undermined.is_none());
         let only_where = parts.and_then(|parts| self.unfilled.still_unwritten_condition(&new, parts.shown.as_deref()));
 
-        let mut watches = self.watches_before_removal(analysis.index, &self.overwritten_by(&new, catalog), Some(&new));
+        let removed = self.overwritten_by(&new, catalog);
+        self.note_exposures(&removed, Some(&new));
+        let mut watches = self.watches_before_removal(analysis.index, &removed, Some(&new));
         watches.extend(self.watch_for_target(&new, only_where.is_some()));
         watches.extend(parts.and_then(|parts| self.watch_for_natural_key(analysis.index, parts)));
         self.unfilled.follow(&new);
@@ -218,8 +223,8 @@ impl RowHistory {
         Some(moved)
     }
 
-    /// Records the rows that CREATE TABLE .. SELECT copies into `table` by `query`.
-    pub(crate) fn record_create_select(&mut self, analysis: &Analysis, query: &str, catalog: &Catalog) {
+    /// Records the `query` of a CREATE TABLE .. SELECT, or one whose rows a migration tool works on itself.
+    pub(crate) fn record_query(&mut self, analysis: &Analysis, query: &str, catalog: &Catalog) {
         self.written.extend(analysis.mentions.iter().map(|name| (lower(name), name.clone())));
         let known = known_columns(catalog);
         let reading =
@@ -307,6 +312,7 @@ impl RowHistory {
         altered.entangled.extend(Program::made(tree, text, home, dialect).and_then(|made| Some(lower(&made.on?.0))));
         let mut watches = self.watches_before_not_null(index, &altered.not_null);
         self.end_backfills(index, &removed, &altered);
+        self.note_exposures(&removed, None);
         watches.extend(self.watches_before_removal(index, &removed, None));
         for gone in &removed {
             let is_it = |column: &str| gone.column_name().is_none_or(|name| name.eq_ignore_ascii_case(column));

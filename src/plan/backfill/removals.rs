@@ -7,12 +7,12 @@ use crate::usage::lower;
 
 /// A table or column whose values a statement destroys, or that loses its name. The table's name is in lower case.
 #[derive(Clone, Debug)]
-pub(super) struct Removed {
-    pub(super) table: TableName,
+pub(in crate::plan) struct Removed {
+    pub(in crate::plan) table: TableName,
     /// `None` where whole rows are removed.
-    pub(super) column: Option<Column>,
+    pub(in crate::plan) column: Option<Column>,
     /// The data is destroyed, or another object takes over the name. False for a plain rename.
-    pub(super) for_good: bool,
+    pub(in crate::plan) for_good: bool,
     /// A table or column of the same name exists after the statement.
     pub(super) is_replaced: bool,
 }
@@ -160,6 +160,19 @@ impl Renames {
         }
         let tables = tree.renamed_tables().filter_map(|(from, to)| named(from).zip(named(to)));
         self.0.extend(tables.map(|(from, to)| (index, Rename::Table { from, to })));
+    }
+
+    /// The first name of the table that has this one now. If another table had that before, also the name which that has got.
+    pub(super) fn origin<'n>(&'n self, table: &'n TableName) -> (&'n TableName, Option<&'n TableName>) {
+        let mut name = table;
+        for (_, rename) in self.0.iter().rev() {
+            match rename {
+                Rename::Table { from, to } if to == name => name = from,
+                Rename::Table { from, to } if from == name => return (name, Some(to)),
+                _ => {}
+            }
+        }
+        (name, None)
     }
 
     /// The removed tables and columns, under the names that they had when statement `index` ran.

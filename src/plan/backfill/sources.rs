@@ -13,7 +13,36 @@ use crate::plan::watch::replay::{RowChange, changed_condition};
 use crate::plan::watch::wanted::{Purpose, Remover, Replayed, WantedWatch, Writes};
 use crate::usage::Use;
 
+/// A statement removes what an `earlier` row change has read, and a client's write in between would be lost.
+pub(super) struct Exposure<'h> {
+    pub(super) removed: &'h Removed,
+    /// The same, under the names that it had when it was read.
+    gone: Removed,
+    pub(super) earlier: &'h RowChange,
+    how: Use,
+}
+
 impl RowHistory {
+    /// `later` is the statement that has `removed` something, if it is a row change itself.
+    pub(super) fn exposures<'h>(
+        &'h self,
+        removed: &'h [Removed],
+        later: Option<&'h RowChange>,
+    ) -> impl Iterator<Item = Exposure<'h>> {
+        let pairs = removed.iter().flat_map(|removed| self.changes.iter().map(move |earlier| (removed, earlier)));
+        pairs.filter_map(move |(removed, earlier)| {
+            let gone = self.renames.as_named_at(earlier.statement, removed);
+            let how = earlier.footprint.reads(&gone.table, gone.column_name())?;
+            (self.may_clients_write(&gone.table, gone.column_name()) && !is_safe(earlier, &gone, later))
+                .then_some(Exposure { removed, gone, earlier, how })
+        })
+    }
+
+    /// Keeps the exposures of the statement that is being recorded.
+    pub(super) fn note_exposures(&mut self, removed: &[Removed], later: Option<&RowChange>) {
+        self.exposed = self.exposures(removed, later).map(|it| (it.removed.clone(), it.earlier.statement)).collect();
+    }
+
     /// The watches for what statement `index` removes, from the first row change that has read it. `later` is that statement,
     /// if it is a row change itself.
     pub(super) fn watches_before_removal(
@@ -23,12 +52,7 @@ impl RowHistory {
         later: Option<&RowChange>,
     ) -> Vec<WantedWatch> {
         let mut watches: Vec<WantedWatch> = Vec::new();
-        for (now, earlier) in removed.iter().flat_map(|now| self.changes.iter().map(move |earlier| (now, earlier))) {
-            let gone = self.renames.as_named_at(earlier.statement, now);
-            let Some(how) = earlier.footprint.reads(&gone.table, gone.column_name()) else { continue };
-            if !self.may_clients_write(&gone.table, gone.column_name()) || is_safe(earlier, &gone, later) {
-                continue;
-            }
+        for Exposure { gone, earlier, how, .. } in self.exposures(removed, later) {
             let (table, key) = (self.as_written(&gone.table), self.held_key(&gone.table, earlier));
             // `SELECT *` before the drop of one column is mostly a backup, and says nothing about who uses that column.
             let is_moved = earlier.copies_rows && how != Use::All;

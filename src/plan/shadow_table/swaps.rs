@@ -15,7 +15,7 @@ use crate::plan::{
 use crate::reason_code::ReasonCode;
 
 /// Accepting this code lets a dropped foreign key stay off while a table is rolled or copied.
-pub(in crate::plan) const FOREIGN_KEY_GAP: &str = "foreign-key-gap";
+pub(crate) const FOREIGN_KEY_GAP: &str = "foreign-key-gap";
 /// Accepting this code lets a unique index be off between its drop and its add.
 const UNIQUE_KEY_GAP: &str = "unique-key-gap";
 

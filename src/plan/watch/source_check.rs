@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use super::replay::{Added, CatchUp, ColumnName, RowChange, plan_linked_replay};
 use crate::dml::Verb;
-use crate::plan::{FencedSource, Replay, Watch};
+use crate::plan::{Earlier, EarlierFill, FencedSource, Replay, Watch};
 use crate::sql::{Dialect, Function, tokens};
 use crate::usage::Thing;
 
@@ -28,6 +28,8 @@ pub(crate) enum SourceCheck<'a> {
     Recompute(&'a Replay),
     /// The source is compared with what it held when the fence went up.
     Compare(&'a FencedSource),
+    /// The source must have the checksums that it had when a migration tool read it.
+    Checksums { query: &'a str, checksums: &'a [String] },
     /// No row can be checked. There must be no sign that a write has passed the triggers.
     Signs,
 }
@@ -35,12 +37,20 @@ pub(crate) enum SourceCheck<'a> {
 impl Watch {
     /// The check before the watch ends. `None` if no source is lost then.
     pub(crate) fn source_check(&self, dialect: Dialect) -> Option<SourceCheck<'_>> {
+        if let Some(Earlier::Read { query, checksums }) = &self.earlier {
+            return Some(SourceCheck::Checksums { query, checksums });
+        }
         match (&self.replay, &self.fenced_source) {
             (Some(replay), _) if !replay.needs_check() => None,
             (Some(replay), _) if replay.why_not_recomputable(dialect).is_none() => Some(SourceCheck::Recompute(replay)),
             (None, Some(source)) => Some(SourceCheck::Compare(source)),
             _ => (self.records && !self.destroys_nothing).then_some(SourceCheck::Signs),
         }
+    }
+
+    /// The fill that the watch replays, if that ran before the watch's plan.
+    pub(crate) fn earlier_fill(&self) -> Option<&EarlierFill> {
+        if let Some(Earlier::Fill(fill)) = &self.earlier { Some(fill) } else { None }
     }
 
     /// Whether the fence is up from the watch's first statement on, and not only in its last moment.

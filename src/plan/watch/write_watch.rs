@@ -138,14 +138,10 @@ impl WantedWatch {
         };
         // A stop ends a fence. Where the backfill can be checked, `resume` replays it on what clients have written since.
         let after_stop = self.replay.as_ref().filter(|it| it.replay.why_not_recomputable(analysis.dialect).is_none());
-        let mut watch = self.watch(number, replay.or(after_stop), records.then_some(situation.home));
-        if let Some(copies) = watch.replay.as_ref().and_then(|replay| replay.copies.as_deref())
-            && copies.table.database == self.table.database
-            && !within.iter().any(|one| is_copied(one, &copies.table))
-        {
-            let records = RecordTable { home: situation.home, watch: &watch.name };
-            watch.triggers.extend(triggers_on_copies(records, copies));
-        }
+        let mut watch = match records {
+            true => self.recording_watch(number, replay.or(after_stop), within, situation),
+            false => self.watch(number, replay.or(after_stop), None),
+        };
         watch.replays_only_after_stop = replay.is_none() && after_stop.is_some();
         let unchecked = match (&watch.replay, self.fenced_source(within, situation)) {
             (Some(replay), _) if replay.needs_check() => {
@@ -241,7 +237,7 @@ impl WantedWatch {
     }
 
     /// Why the table cannot have the triggers.
-    fn objection(&self, within: &[PlannedStatement], situation: &Situation<'_>) -> Option<String> {
+    pub(super) fn objection(&self, within: &[PlannedStatement], situation: &Situation<'_>) -> Option<String> {
         if !situation.policy.allows(Strategy::Guards) {
             return Some("The policy forbids triggers (`forbid` has `guards`).".to_owned());
         }
@@ -394,6 +390,25 @@ impl WantedWatch {
         Reason::new(ReasonCode::WritesFenced, text)
     }
 
+    /// A watch that records writes, also those to the new table of a move.
+    pub(super) fn recording_watch(
+        &self,
+        number: usize,
+        replay: Option<&Replayed>,
+        within: &[PlannedStatement],
+        situation: &Situation<'_>,
+    ) -> Watch {
+        let mut watch = self.watch(number, replay, Some(situation.home));
+        if let Some(copies) = watch.replay.as_ref().and_then(|replay| replay.copies.as_deref())
+            && copies.table.database == self.table.database
+            && !within.iter().any(|one| is_copied(one, &copies.table))
+        {
+            let records = RecordTable { home: situation.home, watch: &watch.name };
+            watch.triggers.extend(triggers_on_copies(records, copies));
+        }
+        watch
+    }
+
     /// `home` is the journal's database, in which the triggers record writes.
     fn watch(&self, number: usize, replay: Option<&Replayed>, home: Option<&str>) -> Watch {
         let Self { table, from, purpose, fenced, .. } = self;
@@ -417,6 +432,7 @@ impl WantedWatch {
             replays_only_after_stop: false,
             destroys_nothing: !matches!(purpose, Purpose::Source { for_good: true, .. }),
             fenced_source: None,
+            earlier: None,
         }
     }
 }

@@ -7,6 +7,7 @@ mod aborts;
 pub(crate) mod copy_state;
 pub(crate) mod current_pass;
 pub(crate) mod fence;
+pub(crate) mod fingerprints;
 pub(crate) mod migration_session;
 pub(crate) mod saved_values;
 pub(crate) mod timings;

@@ -5,6 +5,7 @@ use std::sync::{Arc, PoisonError};
 
 use tokio::sync::Mutex;
 
+use super::fingerprints::Fingerprints;
 use super::saved_values::SavedValues;
 use super::warning::Warning;
 use crate::cluster::{ClusterError, Outcome, Session};
@@ -154,6 +155,8 @@ pub(crate) struct ToolRequest {
     pub(crate) rows_left: Slot<RowsLeft>,
     /// The first warning of the row change.
     pub(crate) first_warning: Option<Warning>,
+    /// What the client's earlier fills have stored.
+    pub(crate) fingerprints: Fingerprints,
 }
 
 impl ToolRequest {

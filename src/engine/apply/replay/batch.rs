@@ -36,7 +36,8 @@ impl Replayer<'_> {
             }
             match attempt {
                 Ok(Attempt::Committed) => {
-                    self.findings.replayed += batch.drain(..).count() as u64;
+                    self.findings.replayed += batch.len() as u64;
+                    self.note_replayed(&Vec::from_iter(batch.drain(..).map(|row| row.key))).await?;
                     (size, retries) = (self.batch_size.min(2 * size), Retries::default());
                 }
                 Ok(Attempt::Judged(judged)) => {

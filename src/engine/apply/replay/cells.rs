@@ -7,7 +7,7 @@ use crate::cluster::{ClusterError, Session};
 use crate::ddl::model::{BaseType, Column, ColumnDefault, Table, same_name};
 use crate::dml::{Chunks, Verb, updated_columns};
 use crate::engine::apply::backfill::ranges::Key;
-use crate::engine::apply::step::value_proof::row_digest;
+use crate::engine::apply::step::value_proof::{row_digest, row_text};
 use crate::plan::Replay;
 use crate::sql::{Dialect, quote_name};
 
@@ -87,6 +87,27 @@ impl<'a> Cells<'a> {
             self.columns.iter().filter(is_known).map(|it| format!("({})", self.is_default_condition(it))),
         );
         (!each.is_empty()).then(|| format!("NOT ({})", each.join(" AND ")))
+    }
+
+    /// The keys whose rows meet a condition, each with a fingerprint of the key and of its values.
+    pub(super) async fn fingerprints(
+        &self,
+        session: &mut Session,
+        condition: &str,
+    ) -> Result<Vec<(Key, u64)>, ClusterError> {
+        let Self { target, .. } = self;
+        let (literals, digest) = (target.key_literals_sql(), row_digest(self.columns.iter()));
+        let key = Vec::from_iter(target.key.iter().map(|column| quote_name(&column.name))).join(", ");
+        let sql = format!(
+            "SELECT {literals}, CAST(CONV(LEFT(MD5(CONCAT_WS(',', {}, SUM({digest}))), 16), 16, 10) AS UNSIGNED) FROM {} \
+             WHERE {condition} GROUP BY {key}",
+            row_text(self.key.iter()),
+            target.table.quoted()
+        );
+        let (rows, width) = (session.query(&sql).await?, target.key.len());
+        rows.iter()
+            .map(|row| Ok(((0..width).map(|at| row.get(at)).collect::<Result<_, _>>()?, row.get(width)?)))
+            .collect()
     }
 
     pub(super) async fn read(

@@ -6,6 +6,7 @@
 
 mod batch;
 mod cells;
+pub(crate) mod earlier_fill;
 pub(crate) mod records;
 mod scratch_copy;
 pub(crate) mod verdict;
@@ -26,13 +27,14 @@ use crate::cluster::ClusterError;
 use crate::dml::Chunks;
 use crate::engine::shadow_table::surroundings::definition;
 use crate::event::ScanKind;
-use crate::plan::{Replay, Watch, WatchRecord};
+use crate::plan::{Replay, Watch};
 use crate::sql::quote_name;
 use cells::Cells;
+use earlier_fill::OfFill;
 use records::{Records, Row};
 use scratch_copy::ScratchCopy;
 pub(crate) use verdict::Conflict;
-use verdict::Judge;
+use verdict::{Judge, Unwatched};
 
 /// Aria keeps no undo log. Under READ COMMITTED a copy of rows locks none, and each query sees the latest records.
 const SETUP: &str = "SET SESSION default_tmp_storage_engine = IFNULL(@@enforce_storage_engine, 'Aria'), sql_safe_updates = 0, \
@@ -64,6 +66,8 @@ pub(crate) struct Replayer<'a> {
     copy: ScratchCopy<'a>,
     cells: Cells<'a>,
     judge: Judge,
+    /// Only for a fill that ran before the watch's plan.
+    fingerprints: Option<OfFill<'a>>,
     batch_size: usize,
     throttle: Throttle,
     findings: Findings,
@@ -72,10 +76,7 @@ pub(crate) struct Replayer<'a> {
 impl<'a> Replayer<'a> {
     pub(crate) async fn open(cx: &mut Context<'_>, watch: &'a Watch, replay: &'a Replay) -> Result<Self, ClusterError> {
         let (plan, is_whole) = (cx.plan, replay.updates.iter().all(|update| !update.sql.is_empty()));
-        let (Some(first), Some(statement), true) = (replay.updates.first(), plan.statement(replay.statement), is_whole)
-        else {
-            return Err(text_not_journaled_error());
-        };
+        let (Some(first), true) = (replay.updates.first(), is_whole) else { return Err(text_not_journaled_error()) };
         let (source, target) = (&first.parts, replay.copies.as_deref().unwrap_or(&first.parts));
         let observer = cx.nodes.writer_observer().await?;
         let source_table = definition(observer, &source.table).await?;
@@ -85,7 +86,19 @@ impl<'a> Replayer<'a> {
             definition(observer, &target.table).await?
         };
         let cells = Cells::of(&target_table, replay, target, plan.dialect());
-        let mut open = MigrationSession::open_separate(&cx.nodes, plan, statement).await?;
+        let mut open = match (watch.earlier_fill(), plan.statement(replay.statement)) {
+            (Some(fill), _) => {
+                MigrationSession::open_with(&cx.nodes, plan, fill.database.as_ref(), &fill.settings).await?
+            }
+            (None, Some(statement)) => MigrationSession::open_separate(&cx.nodes, plan, statement).await?,
+            (None, None) => return Err(text_not_journaled_error()),
+        };
+        let fingerprints = watch.earlier_fill().map(|fill| (fill.id.as_str(), cx.request.fingerprints.clone()));
+        let mut judge = Judge::new(&source_table, replay, &cells.names(), plan, &cx.watcher.answers);
+        judge.unwatched = fingerprints.as_ref().map(|(fill, known)| match known.knows(fill) {
+            true => Unwatched::WithFingerprints,
+            false => Unwatched::Blindly,
+        });
         open.session.query_all(SETUP).await?;
         // The server looks the keys up only if they are few of the table's. A scan would wait for every client's row.
         let batch_size = (estimated_rows(&mut open.session, source).await? as usize / 10).clamp(1, BATCH);
@@ -95,7 +108,8 @@ impl<'a> Replayer<'a> {
             source,
             records: Records::of(&cx.run, watch),
             copy: ScratchCopy::of(&target_table, replay, target, plan.dialect()),
-            judge: Judge::new(&source_table, replay, &cells.names(), plan, &cx.watcher.answers),
+            judge,
+            fingerprints,
             cells,
             batch_size,
             throttle: Throttle::new(),
@@ -164,16 +178,13 @@ impl<'a> Replayer<'a> {
         self.look_again(cx).await
     }
 
-    /// A walk that only reads the source.
-    async fn scan_up_to(&mut self, last: Key) -> Result<KeyWalk<'a>, ClusterError> {
-        let size = ChunkSize::for_scan(self.open.session.round_trip());
-        Ok(KeyWalk::new(Ranges::of(&mut self.open.session, self.source).await?.for_reading(), size, None, last))
-    }
-
     async fn check_up_to(&mut self, cx: &mut Context<'_>, last: Key) -> Result<(), ClusterError> {
-        let expected = estimated_rows(&mut self.open.session, self.source).await?;
+        let session = &mut self.open.session;
+        let expected = estimated_rows(session, self.source).await?;
         let mut progress = ScanProgress::new(self.replay.statement, ScanKind::Proof, expected, 0);
-        let (mut walk, mut rows) = (self.scan_up_to(last).await?, 0);
+        let size = ChunkSize::for_scan(session.round_trip());
+        let mut walk = KeyWalk::new(Ranges::of(session, self.source).await?.for_reading(), size, None, last);
+        let mut rows = 0;
         while !walk.is_done() {
             let (end, began) = (walk.next_end(&mut self.open.session).await?, Instant::now());
             let suspects = self.copy.suspects(&mut self.open, walk.last_done_key(), &end).await?;
@@ -215,23 +226,5 @@ impl<'a> Replayer<'a> {
             self.records.follow_key_changes(&mut self.open.session).await?;
         }
         self.in_batches(cx, suspects.into_iter().map(|key| Row { key, records: Vec::new() }).collect()).await
-    }
-
-    /// Records the rows in which clients have stored a value before the triggers were there. The chunks may skip these rows, and
-    /// the check could not tell who has written them.
-    pub(crate) async fn record_earlier_values(&mut self, cx: &mut Context<'_>) -> Result<(), ClusterError> {
-        let Some(has_value) = self.cells.has_value_condition() else { return Ok(()) };
-        let Some(last) = last_key(&mut self.open.session, self.source).await? else { return Ok(()) };
-        let (mut walk, session) = (self.scan_up_to(last).await?, &mut self.open.session);
-        while !walk.is_done() {
-            let (end, began) = (walk.next_end(session).await?, Instant::now());
-            let range = self.source.range(None, walk.last_done_key(), &end);
-            let written = keys(session, self.source, &format!("WHERE {range} AND {has_value}")).await?;
-            walk.adapt_to_work(began.elapsed().saturating_sub(session.round_trip()));
-            walk.advance_to(end);
-            self.records.add(session, WatchRecord::ClientValue, &written).await?;
-            self.throttle.wait(cx, session).await;
-        }
-        Ok(())
     }
 }

@@ -83,6 +83,15 @@ pub(super) fn describe(key: &str, stored: &Values, computed: Result<&Values, &st
     one_line(&format!("{key}: stored is {}; the backfill {computed}", shown(stored))).into_owned()
 }
 
+/// How a fill has been left alone until its watch began.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Unwatched {
+    /// Each value that the fill has not stored itself has got a record.
+    WithFingerprints,
+    /// Any value may be a client's.
+    Blindly,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Judge {
     /// The answer that the plan or this `resume` has for a client's value.
@@ -99,6 +108,7 @@ pub(super) struct Judge {
     distrusts_records: bool,
     /// Writes have passed the triggers, and no longer do.
     pub(super) is_bypassed: bool,
+    pub(super) unwatched: Option<Unwatched>,
 }
 
 impl Judge {
@@ -128,6 +138,7 @@ impl Judge {
             cascades_into_new_columns: cascades_into(&filled) || replay.copies.is_none() && cascades_into(&key),
             distrusts_records: is_of_format_8 && read.iter().any(is_restamped),
             is_bypassed: false,
+            unwatched: None,
         }
     }
 
@@ -136,11 +147,12 @@ impl Judge {
         let has = |wanted: WatchRecord| row.records.iter().any(|(_, kind)| *kind == wanted);
         if has(WatchRecord::Doubted) {
             Writer::Doubted
-        } else if has(WatchRecord::ClientValue) || has(WatchRecord::Kept) {
+        } else if has(WatchRecord::ClientValue) || has(WatchRecord::Kept) || self.unwatched == Some(Unwatched::Blindly)
+        {
             Writer::ClientOfNewColumns
         } else if self.distrusts_records {
             Writer::Unknown
-        } else if has(WatchRecord::Written) {
+        } else if has(WatchRecord::Written) || self.unwatched.is_some() && !self.is_bypassed {
             Writer::ClientOfSource
         } else if self.cascades_into_new_columns {
             Writer::ClientOfNewColumns

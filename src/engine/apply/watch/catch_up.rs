@@ -2,7 +2,7 @@
 
 use super::signs::{self, Bypass};
 use super::write_watch::{self, watches_ending_here};
-use super::{fenced_source, stops};
+use super::{checksums, fenced_source, stops};
 use crate::cluster::ClusterError;
 use crate::engine::apply::context::{Context, answer_for_error};
 use crate::engine::apply::replay::records::Records;
@@ -73,6 +73,12 @@ async fn check_watch(cx: &mut Context<'_>, watch: &Watch, check: SourceCheck<'_>
                 Err(error) => Err(answer_for_error(error)),
             }
         }
+        (SourceCheck::Checksums { query, checksums }, _) => {
+            let mut session = cx.nodes.writer_session().await.map_err(answer_for_error)?;
+            let now = checksums::read(&mut session, query).await.map_err(answer_for_error)?;
+            session.close().await;
+            if now == checksums { Ok(()) } else { Err(stops::written_since_read(watch)) }
+        }
         (SourceCheck::Signs, Some(bypass)) => Err(stops::triggers_bypassed(watch, &bypass.how)),
         (SourceCheck::Signs, None) => Ok(()),
     }
@@ -128,8 +134,8 @@ async fn conclude(
 ) -> Result<(), Answer> {
     if replayed > 0 {
         cx.hint(format!(
-            "Clients have written {replayed} row(s) since statement {}. It was replayed on them.",
-            watch.from
+            "Clients have written {replayed} row(s) since {}. It was replayed on them.",
+            stops::fill(watch)
         ));
     }
     if conflicts.is_empty() {

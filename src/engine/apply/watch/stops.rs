@@ -13,6 +13,11 @@ fn stop(way_on: WayOn, fault: Fault) -> Answer {
     Answer::Failed(Fault { kind: FaultKind::Refused, way_on, ..fault })
 }
 
+/// The backfill of a watch, as a message names it.
+pub(super) fn fill(watch: &Watch) -> String {
+    watch.earlier.as_ref().map_or_else(|| format!("statement {}", watch.from), |_| "the tool's fill".to_owned())
+}
+
 /// Rows differ from what the backfill computes. `bypass` says how writes can have passed the triggers.
 pub(super) fn rows_differ(watch: &Watch, conflicts: &[Conflict], bypass: Option<&str>) -> Answer {
     let (Watch { table, from, .. }, rows) = (watch, conflicts.len());
@@ -30,6 +35,14 @@ pub(super) fn rows_differ(watch: &Watch, conflicts: &[Conflict], bypass: Option<
     };
     let mut listed = Vec::from_iter(conflicts.iter().take(SHOWN_ROWS).map(|conflict| conflict.shown.clone()));
     listed.extend((rows > SHOWN_ROWS).then(|| format!("and {} more", rows - SHOWN_ROWS)));
+    if watch.earlier.is_some() {
+        let text = format!(
+            "{rows} row(s) of {table} do not hold what the tool's fill computes from them, and clients may have stored these \
+             values. The source is untouched, and none of these rows was overwritten.\n    {}",
+            listed.join("\n    ")
+        );
+        return stop(WayOn::Choose, failed(text));
+    }
     let text = format!(
         "{rows} row(s) of {table} do not hold what the backfill of statement {from} computes from them. {why} The source is \
          untouched, and none of these rows was overwritten.\n    {}\n  \
@@ -64,6 +77,12 @@ pub(super) fn written_past_fence(Watch { table, from, .. }: &Watch, rows: u64) -
     ))
 }
 
+pub(super) fn written_since_read(Watch { table, .. }: &Watch) -> Answer {
+    let text =
+        format!("Clients have written {table} since the tool read it, and this statement would lose their writes.");
+    stop(WayOn::Abort, failed(text))
+}
+
 pub(super) fn triggers_bypassed(Watch { table, from, .. }: &Watch, how: &str) -> Answer {
     writes_missed(&format!(
         "Writes to {table} may have gone past the run's triggers, because {how}. The backfill of statement {from} cannot be computed \
@@ -75,9 +94,10 @@ pub(super) fn replay_failed(watch: &Watch, error: ClusterError) -> Answer {
     if error.code().is_none() {
         return answer_for_error(error);
     }
-    let text = format!(
-        "Statement {} failed on a row that a client has written since: {error} Correct the row, then run `schema resume`.",
-        watch.from
-    );
+    let (what, then) = match watch.earlier {
+        Some(_) => ("The tool's fill".to_owned(), "start the tool again"),
+        None => (format!("Statement {}", watch.from), "run `schema resume`"),
+    };
+    let text = format!("{what} failed on a row that a client has written since: {error} Correct the row, then {then}.");
     stop(WayOn::Resume, failed_by(&error, text))
 }

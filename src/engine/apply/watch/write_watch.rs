@@ -12,7 +12,7 @@ use crate::engine::apply::replay::records::{self, Records};
 use crate::engine::apply::step::{guards, temporary_triggers};
 use crate::engine::apply::trigger_cache;
 use crate::engine::shadow_table::own_triggers::list_triggers;
-use crate::plan::{GuardObject, Method, RecordTable, WRITTEN_KEYS_TABLE, Watch, WatchRecord};
+use crate::plan::{GuardObject, Method, RecordTable, Replay, WRITTEN_KEYS_TABLE, Watch, WatchRecord};
 use crate::run::Answer;
 use crate::server_error;
 use crate::sql::{SessionSetup, TableName};
@@ -74,9 +74,11 @@ async fn start(cx: &mut Context<'_>, watch: &Watch) -> Result<(), ClusterError> 
         fenced_source::record(&mut cx.nodes, &cx.run, watch, source).await?;
     }
     signs::begin(cx, watch).await?;
-    if let Some(replay) = watch.replay.as_ref().filter(|replay| replay.needs_check() && !replay.columns.is_empty()) {
+    let may_have_values =
+        |replay: &&Replay| watch.earlier.is_some() || replay.needs_check() && !replay.columns.is_empty();
+    if let Some(replay) = watch.replay.as_ref().filter(may_have_values) {
         let mut replayer = Replayer::open(cx, watch, replay).await?;
-        let recorded = replayer.record_earlier_values(cx).await;
+        let recorded = replayer.record_earlier_values().await;
         replayer.close().await;
         recorded?;
     }

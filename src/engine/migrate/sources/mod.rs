@@ -1,0 +1,344 @@
+//! Keeps the writes of clients when a migration tool removes what it has read: "add a column, fill it, drop the old one".
+//!
+//! Nobody knows at the fill that the DROP will come, so no trigger can stand in between. Instead:
+//!
+//! | when | what is noted | before the source goes |
+//! |---|---|---|
+//! | after a fill that can be replayed | a fingerprint of each row that it has stored | the watch and the check of `apply` replay it on the rows that differ |
+//! | before any other statement reads a column | a checksum of that column | the checksum must be the same, also behind a fence; otherwise the user is asked |
+//! | before a foreign key is dropped | its orphans | the key comes back only if there are no more of them; otherwise the user is asked |
+//!
+//! The tool's own writes are no client's. So a column that it changes is compared just before the commit, and gets a new checksum
+//! after it. `plan/past.rs` says what a statement reads, changes and removes; the [`ledger`] remembers, and the [`probe`] reads.
+
+pub(super) mod fingerprint_store;
+mod ledger;
+mod probe;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+pub(super) use ledger::Ledger;
+use ledger::{Evidence, Step};
+use probe::Probe;
+
+use crate::cluster::{ClusterError, Connector};
+use crate::ddl::ast::{Body, Kind};
+use crate::endpoint::{Committed, Write};
+use crate::engine::apply::context::fingerprints::Fingerprints;
+use crate::engine::apply::watch::checksums;
+use crate::migration::is_framework_table;
+use crate::plan::facts::TableName;
+use crate::plan::past::{Concerns, FirstDefinition, Sent, SentKind};
+use crate::plan::{COPIED_MEANWHILE, FOREIGN_KEY_GAP, LateWatch, Replay, SourceColumn};
+use crate::report::run::one_line;
+use crate::sql::{Dialect, tokens};
+use crate::text::thousands;
+use crate::usage::{Program, lower};
+use crate::verify::SYSTEM_DATABASES;
+
+pub(super) struct Sources<'a> {
+    probe: Probe<'a>,
+    ledger: Ledger,
+    /// The views, triggers and routines. One that the tool drops stays here, because its earlier statements have run it.
+    programs: Vec<Program>,
+    are_programs_current: bool,
+    /// What is to be noted when a statement has committed, by its digest.
+    uncommitted: BTreeMap<String, AfterCommit>,
+    pub(super) fingerprints: Fingerprints,
+}
+
+struct AfterCommit {
+    changes: Vec<(SourceColumn, Option<SourceColumn>)>,
+    fill: Option<(String, Replay)>,
+    dialect: Dialect,
+}
+
+/// What a statement needs so that it loses no write of a client.
+#[derive(Default)]
+pub(super) struct Care {
+    sent: Sent,
+    concerns: Concerns,
+    /// The columns that it removes although they have changed, or may have.
+    at_risk: Vec<String>,
+    /// The watches for its run.
+    pub(super) watches: Vec<LateWatch>,
+    /// What the user must accept first: each code, and why.
+    pub(super) conditions: Vec<(&'static str, String)>,
+    /// What is done for it, a sentence each.
+    pub(super) notes: Vec<String>,
+}
+
+impl Care {
+    /// Whether a row change must run as one transaction. Clients could write between its chunks, and lose that.
+    pub(super) fn forbids_chunks(&self) -> bool {
+        !self.notes.is_empty() || !self.conditions.is_empty() || self.concerns.overwrites.is_some()
+    }
+
+    pub(super) fn restores_key(&self) -> bool {
+        !self.concerns.restores_keys.is_empty()
+    }
+}
+
+impl<'a> Sources<'a> {
+    pub(super) fn new(connector: &'a Connector, is_dry: bool) -> Self {
+        let (ledger, programs, uncommitted, fingerprints) = Default::default();
+        let probe = Probe { connector, tools_node: String::new(), is_dry };
+        Self { probe, ledger, programs, are_programs_current: false, uncommitted, fingerprints }
+    }
+
+    /// Begins a start of the tool, whose sessions are with this node. `earlier` is the ledger of an unfinished start.
+    pub(super) fn begin(&mut self, tools_node: &str, earlier: Option<Ledger>) {
+        tools_node.clone_into(&mut self.probe.tools_node);
+        (self.ledger, self.are_programs_current) = (earlier.unwrap_or_default(), false);
+        self.uncommitted.clear();
+    }
+
+    /// The part of the ledger that the journal has yet to get.
+    pub(super) fn take_unsaved(&mut self) -> Option<Ledger> {
+        self.ledger.take_unsaved()
+    }
+
+    /// The tool has run something whose effect on the rows is unknown, so no fill is computed again after it.
+    pub(super) fn forbid_replays(&mut self) {
+        self.ledger.update(|sent| sent.may_replay, |sent| sent.may_replay = false);
+    }
+
+    /// Finds out what the next statement needs.
+    pub(super) async fn examine(&mut self, sent: Sent, dialect: Dialect) -> Result<Care, ClusterError> {
+        let mut care = Care { sent, ..Care::default() };
+        let Some(tables) = self.tables_of(&care.sent, dialect) else { return Ok(care) };
+        if care.sent.kind != SentKind::Schema && !std::mem::replace(&mut self.are_programs_current, true) {
+            let present = self.probe.programs(dialect).await?;
+            self.programs.retain(|known| present.iter().all(|program| program.object != known.object));
+            self.programs.extend(present);
+        }
+        care.concerns.tables = tables;
+        // Each round may find more tables behind the views and triggers of the last one's.
+        let readers = loop {
+            let mut tables = std::mem::take(&mut care.concerns.tables);
+            self.learn(&tables).await?;
+            let around = self.ledger.steps_around(&tables);
+            care.concerns = self.ledger.past(&around, &self.programs, dialect).concerns(&care.sent);
+            care.concerns.tables.retain(|table| !is_left_alone(table));
+            let is_complete = care.concerns.tables.iter().all(|it| around.1.contains(&lower(it)) && self.ledger.knows(it));
+            care.concerns.tables.append(&mut tables);
+            if is_complete {
+                break Vec::from_iter(care.concerns.removes.iter().map(|it| around.0[it.reader].clone()));
+            }
+        };
+        care.watches = std::mem::take(&mut care.concerns.replays);
+        let replayed = care.watches.iter().map(|watch| watch.table().to_string());
+        care.notes.extend(replayed.map(|table| format!("The fill is first replayed on the rows of {table} that clients have written.")));
+        self.check_sources(&mut care, &readers).await;
+        self.check_targets_and_keys(&mut care).await?;
+        Ok(care)
+    }
+
+    /// The tables that a statement names. `None` for a schema change of anything else.
+    fn tables_of(&mut self, sent: &Sent, dialect: Dialect) -> Option<BTreeSet<TableName>> {
+        use Kind as K;
+        let (tree, database) = (crate::ddl::parse(&sent.sql, dialect), sent.database.as_deref());
+        if sent.kind != SentKind::Schema {
+            let named = crate::dml::change(&sent.sql, dialect).map(|change| change.named).unwrap_or_default();
+            let with_database = |(home, name): (Option<String>, String)| Some(TableName::new(home.as_deref().or(database)?, name));
+            return Some(named.into_iter().filter_map(with_database).filter(|it| !is_left_alone(it)).collect());
+        }
+        let is_of_tables = matches!(tree.kind, K::AlterTable | K::CreateTable | K::DropTable | K::RenameTable | K::TruncateTable)
+            || matches!(tree.kind, K::CreateIndex | K::DropIndex | K::DropDatabase);
+        if !is_of_tables {
+            self.are_programs_current = false;
+            if tree.kind.is_of_trigger() {
+                self.forbid_replays();
+            }
+            return None;
+        }
+        let mut names = tree.touched();
+        if let Body::CreateTable(create) = &tree.body
+            && let Some(crate::ddl::ast::CreateSource::Like(model)) = &create.source
+        {
+            names.push(model.clone());
+        }
+        let tables = Vec::from_iter(names.iter().filter_map(|it| Some(TableName::new(it.database_or(database)?, &it.name.value))));
+        // A fresh install has hundreds of these, and each fails unless its table is absent.
+        if matches!(&tree.body, Body::CreateTable(create) if !create.if_not_exists && !create.or_replace)
+            && let Some(table) = tables.first().filter(|table| !self.ledger.knows(table))
+        {
+            self.ledger.definitions.push(FirstDefinition { table: table.clone(), sql: None });
+        }
+        Some(tables.into_iter().collect())
+    }
+
+    /// Reads the definitions of the tables that the tool names for the first time.
+    async fn learn(&mut self, tables: &BTreeSet<TableName>) -> Result<(), ClusterError> {
+        let unknown = Vec::from_iter(tables.iter().filter(|table| !self.ledger.knows(table)).cloned());
+        if !unknown.is_empty() {
+            self.ledger.definitions.extend(self.probe.definitions(unknown).await?);
+        }
+        Ok(())
+    }
+
+    /// Compares what the statement removes with what it was when its `readers` came.
+    async fn check_sources(&mut self, care: &mut Care, readers: &[Step]) {
+        let mut by_table = BTreeMap::<TableName, (Vec<SourceColumn>, bool, &Step)>::new();
+        for (removed, reader) in care.concerns.removes.iter().zip(readers) {
+            for source in removed.columns.iter().filter(|source| reader.reads.contains(&source.id)) {
+                let (sources, is_whole_table, _) = by_table.entry(source.table.clone()).or_insert((Vec::new(), false, reader));
+                *is_whole_table |= removed.is_whole_table;
+                sources.extend(sources.iter().all(|known| known.id != source.id).then(|| source.clone()));
+            }
+        }
+        for (table, (mut sources, is_whole_table, reader)) in by_table {
+            self.compare(&sources).await;
+            sources.retain(|source| self.ledger.evidence.get(&source.id) != Some(&Evidence::Accepted));
+            let names = Vec::from_iter(sources.iter().map(|source| format!("`{}`", source.column.name)));
+            let what = if is_whole_table { table.to_string() } else { format!("{} of {table}", names.join(", ")) };
+            let since = format!("since the tool read it by `{}`", one_line(&reader.sent.sql));
+            let checksum = |source: &SourceColumn| match self.ledger.evidence.get(&source.id) {
+                Some(Evidence::Checksum(checksum)) => Ok(checksum.clone()),
+                Some(Evidence::Unknown(why)) => Err(format!("Clients may have written {what} {since}. That cannot be checked, because {why}.")),
+                _ => Err(format!("Clients have written {what} {since}.")),
+            };
+            match sources.iter().map(checksum).collect::<Result<Vec<_>, _>>() {
+                Ok(checksums) if checksums.is_empty() => {}
+                Ok(checksums) => {
+                    care.notes.push(format!("It runs only if no client has written {what} {since}. Otherwise you are asked."));
+                    care.watches.extend(LateWatch::of_source(&sources, is_whole_table, checksums::query(&sources), checksums));
+                }
+                Err(found) => {
+                    let then = "This statement would lose such writes. Stop the writers, and bring their writes over first.";
+                    care.conditions.push((COPIED_MEANWHILE, format!("{found} {then}")));
+                    care.at_risk.extend(sources.into_iter().map(|source| source.id));
+                }
+            }
+        }
+    }
+
+    async fn check_targets_and_keys(&mut self, care: &mut Care) -> Result<(), ClusterError> {
+        if let Some(query) = &care.concerns.overwrites
+            && self.probe.count(query).await? > 0
+        {
+            let text = "Clients have already written the new column, which has a name that they know. This statement would \
+                        overwrite their values.";
+            care.conditions.push((COPIED_MEANWHILE, text.to_owned()));
+        }
+        for key in &care.concerns.restores_keys {
+            let now = self.probe.count(&format!("SELECT COUNT(*) {}", key.orphans)).await?;
+            if let orphans @ 1.. = now.saturating_sub(self.ledger.orphans.get(&key.id).copied().unwrap_or(0)) {
+                let text = format!(
+                    "While the foreign key `{}` was off, {} row(s) have lost their parent, or were written without one. Repair \
+                     them, or accept that the key comes back and they stay. This query lists them: SELECT child.* {}",
+                    key.name,
+                    thousands(orphans),
+                    key.orphans
+                );
+                care.conditions.push((FOREIGN_KEY_GAP, text));
+            }
+        }
+        Ok(())
+    }
+
+    /// Notes a statement that is about to be sent. The user has accepted its conditions.
+    pub(super) async fn note(&mut self, care: Care, dialect: Dialect) -> Result<(), ClusterError> {
+        let Care { mut sent, concerns, at_risk, .. } = care;
+        if concerns.tables.is_empty() || sent.kind == SentKind::Query && self.ledger.has_done(&sent.digest) {
+            return Ok(());
+        }
+        sent.is_done = self.ledger.forget_attempts_at(&sent) && sent.kind == SentKind::Query;
+        self.ledger.evidence.extend(at_risk.into_iter().map(|id| (id, Evidence::Accepted)));
+        let unseen = concerns.reads.iter().filter(|source| !self.ledger.evidence.contains_key(&source.id));
+        self.take_checksums(unseen.cloned().collect()).await;
+        // With the checks on, no orphan has been written lately, and an old one fails the new key anyway.
+        let may_have_orphans = sent.settings.iter().any(|set| set.contains("foreign_key_checks"));
+        for key in &concerns.drops_keys {
+            let count = format!("SELECT COUNT(*) {}", key.orphans);
+            let orphans = if may_have_orphans { self.probe.count(&count).await? } else { 0 };
+            self.ledger.orphans.insert(key.id.clone(), orphans);
+        }
+        let Concerns { tables, reads, changes, fill, .. } = concerns;
+        let may_fill = fill.is_some() || tokens(&sent.sql, dialect).iter().any(|it| it.is_word(&sent.sql, "NULL"));
+        self.uncommitted.insert(sent.digest.clone(), AfterCommit { changes, fill, dialect });
+        let (tables, reads) = (tables.iter().map(lower).collect(), reads.into_iter().map(|it| it.id).collect());
+        self.ledger.push(Step { sent, tables, reads, is_inherited: false }, may_fill, dialect);
+        Ok(())
+    }
+
+    /// Finds the writes of clients to what these statements change, before their own writes become visible.
+    pub(super) async fn before_commit(&mut self, digests: &[String]) {
+        let changes = digests.iter().filter_map(|digest| self.uncommitted.get(digest)).flat_map(|it| &it.changes);
+        let staying = changes.filter(|(_, after)| after.is_some()).map(|(before, _)| before.clone());
+        self.compare(&staying.collect::<Vec<_>>()).await;
+    }
+
+    /// Notes what these statements have left.
+    pub(super) async fn committed(&mut self, statements: &[Committed]) {
+        let (mut changed, mut fills) = (Vec::new(), BTreeMap::new());
+        for Committed { digest, is_sure } in statements {
+            let Some(AfterCommit { changes, fill, dialect }) = self.uncommitted.remove(digest) else { continue };
+            let is_it = |sent: &Sent| sent.digest == *digest && !sent.is_done;
+            self.ledger.update(is_it, |sent| (sent.is_done, sent.may_replay) = (true, sent.may_replay && *is_sure));
+            for (before, after) in changes {
+                match after {
+                    Some(after) if self.has_checksum(&after) => changed.push(after),
+                    Some(_) => {}
+                    None => drop(self.ledger.evidence.remove(&before.id)),
+                }
+            }
+            fills.extend(fill.map(|(id, replay)| (id, (replay, dialect))));
+        }
+        self.take_checksums(changed).await;
+        for (id, (replay, dialect)) in fills {
+            self.fingerprints.by_fill().remove(&id);
+            if let Some(stored) = self.probe.fingerprints(&replay, dialect).await {
+                self.fingerprints.add(&id, stored);
+            }
+        }
+    }
+
+    /// A query counts as the read of a source once the tool has written something. A note in its version table ends the step.
+    pub(super) fn note_writes(&mut self, writes: &[Write]) {
+        let is_open_query = |sent: &Sent| sent.kind == SentKind::Query && !sent.is_done;
+        for write in writes {
+            match !write.tables.is_empty() && write.tables.iter().all(|table| is_framework_table(table)) {
+                true => self.ledger.remove(|step| is_open_query(&step.sent)),
+                false => self.ledger.update(is_open_query, |sent| sent.is_done = true),
+            }
+        }
+    }
+
+    fn has_checksum(&self, source: &SourceColumn) -> bool {
+        matches!(self.ledger.evidence.get(&source.id), Some(Evidence::Checksum(_)))
+    }
+
+    async fn take_checksums(&mut self, sources: Vec<SourceColumn>) {
+        let taken = self.read_checksums(sources).await;
+        self.ledger.evidence.extend(taken);
+    }
+
+    /// Marks those of the columns that no longer have their checksums.
+    async fn compare(&mut self, sources: &[SourceColumn]) {
+        let known = sources.iter().filter(|source| self.has_checksum(source)).cloned().collect();
+        for (id, now) in self.read_checksums(known).await {
+            if self.ledger.evidence.get(&id) != Some(&now) {
+                self.ledger.is_unsaved = true;
+                self.ledger.evidence.insert(id, if matches!(now, Evidence::Checksum(_)) { Evidence::Changed } else { now });
+            }
+        }
+    }
+
+    /// One scan for each table.
+    async fn read_checksums(&self, mut sources: Vec<SourceColumn>) -> Vec<(String, Evidence)> {
+        sources.sort_by(|one, other| (&one.table, &one.id).cmp(&(&other.table, &other.id)));
+        sources.dedup_by(|one, other| one.id == other.id);
+        let mut all = Vec::new();
+        for of_table in sources.chunk_by(|one, next| one.table == next.table) {
+            all.extend(of_table.iter().map(|source| source.id.clone()).zip(self.probe.checksums(of_table).await));
+        }
+        all
+    }
+}
+
+/// The server's own tables and those of a framework are no sources.
+fn is_left_alone(table: &TableName) -> bool {
+    let table = lower(table);
+    SYSTEM_DATABASES.contains(&table.database.as_str()) || is_framework_table(&table.table)
+}

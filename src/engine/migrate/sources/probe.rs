@@ -1,0 +1,124 @@
+//! Reads what the protection of sources needs from the cluster. A dry run reads definitions and sizes only, and so finds each
+//! source unchanged.
+
+use super::ledger::Evidence;
+use crate::cluster::facts::{Tables, tables};
+use crate::cluster::{ClusterError, Connector, Session, programs};
+use crate::engine::apply::replay::earlier_fill::take_fingerprints;
+use crate::engine::apply::step::value_proof::PROVE_WITHIN;
+use crate::engine::apply::watch::checksums;
+use crate::engine::shadow_table::surroundings::show_create;
+use crate::plan::facts::TableName;
+use crate::plan::past::FirstDefinition;
+use crate::plan::{GUARD_PREFIX, Replay, SourceColumn};
+use crate::server_error;
+use crate::sql::Dialect;
+use crate::text::thousands;
+use crate::usage::Program;
+
+/// The most rows of a table that gets checksums. The tool waits for that scan, even if it only reads one row.
+const MOST_COMPARED_ROWS: u64 = 1_000_000;
+/// The most rows of a fill that gets fingerprints. Each takes eight bytes of memory.
+const MOST_FINGERPRINTS: u64 = 20_000_000;
+const SEE_ALL_COMMITS: &str = "SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1";
+
+pub(super) struct Probe<'a> {
+    pub(super) connector: &'a Connector,
+    /// The node of the tool's sessions. It is asked last, because the tool may have locked its tables there.
+    pub(super) tools_node: String,
+    pub(super) is_dry: bool,
+}
+
+impl Probe<'_> {
+    /// Asks the first node that takes a session.
+    async fn ask<T>(&self, look: impl AsyncFnOnce(&mut Session) -> Result<T, ClusterError>) -> Result<T, ClusterError> {
+        let mut nodes = Vec::from_iter(self.connector.nodes());
+        nodes.sort_by_key(|node| node.name == self.tools_node);
+        let mut failure = ClusterError::Unsupported("No node is configured.".to_owned());
+        for node in nodes {
+            let ready = async {
+                let mut session = self.connector.observer(node).await?;
+                session.query(SEE_ALL_COMMITS).await.map(|_| session)
+            };
+            match ready.await {
+                Ok(mut session) => {
+                    let seen = look(&mut session).await;
+                    session.close().await;
+                    return seen;
+                }
+                Err(error) => failure = error,
+            }
+        }
+        Err(failure)
+    }
+
+    /// A table that the account cannot read counts as absent. No plan can remove it either.
+    pub(super) async fn definitions(&self, names: Vec<TableName>) -> Result<Vec<FirstDefinition>, ClusterError> {
+        self.ask(async |session| {
+            let mut all = Vec::new();
+            for table in names {
+                let sql = match show_create(session, &table).await {
+                    Err(error) if error.is_denied() || error.is_unknown_column_or_table() => None,
+                    Err(error) if error.code() == Some(server_error::BAD_DB_ERROR) => None,
+                    shown => Some(shown?),
+                };
+                all.push(FirstDefinition { table, sql });
+            }
+            Ok(all)
+        })
+        .await
+    }
+
+    pub(super) async fn programs(&self, dialect: Dialect) -> Result<Vec<Program>, ClusterError> {
+        let mut all = self.ask(async |session| programs(session, dialect).await).await?.all;
+        all.retain(|program| !program.object.name.starts_with(GUARD_PREFIX));
+        Ok(all)
+    }
+
+    /// The present checksums of some columns of one table.
+    pub(super) async fn checksums(&self, sources: &[SourceColumn]) -> Vec<Evidence> {
+        let Some(first) = sources.first() else { return Vec::new() };
+        let read = self.ask(async |session| {
+            if rows(session, if self.is_dry { &first.first_table } else { &first.table }).await? > MOST_COMPARED_ROWS {
+                return Ok(Err(format!("its table has over {} rows", thousands(MOST_COMPARED_ROWS))));
+            }
+            match self.is_dry {
+                true => Ok(Ok(vec![String::new(); sources.len()])),
+                false => checksums::read(session, &checksums::query(sources)).await.map(Ok),
+            }
+        });
+        let unreadable = |error: ClusterError| Err(format!("it could not be read ({error})"));
+        match read.await.unwrap_or_else(unreadable) {
+            Ok(checksums) => checksums.into_iter().map(Evidence::Checksum).collect(),
+            Err(why) => vec![Evidence::Unknown(why); sources.len()],
+        }
+    }
+
+    /// What a fill has just stored. `None` if that is too much, or cannot be read.
+    pub(super) async fn fingerprints(&self, replay: &Replay, dialect: Dialect) -> Option<Vec<u64>> {
+        let table = &replay.updates.first().filter(|_| !self.is_dry)?.parts.table;
+        let read = self.ask(async |session| match rows(session, table).await? {
+            ..=MOST_FINGERPRINTS => take_fingerprints(session, replay, dialect).await.map(Some),
+            _ => Ok(None),
+        });
+        read.await.inspect_err(|error| tracing::info!("A fill of {table} has no fingerprints. {error}")).ok()?
+    }
+
+    /// The first value of a query on the rows, or 0 if it has no row or the server rejects it.
+    pub(super) async fn count(&self, query: &str) -> Result<u64, ClusterError> {
+        if self.is_dry {
+            return Ok(0);
+        }
+        match self.ask(async |session| session.ask(query, PROVE_WITHIN).await?.scalar()).await {
+            // The statement itself adds a column of the query.
+            Err(error) if error.is_unknown_column_or_table() => Ok(0),
+            found => Ok(found?.unwrap_or(0)),
+        }
+    }
+}
+
+/// A table's rows by the server's statistics.
+async fn rows(session: &mut Session, table: &TableName) -> Result<u64, ClusterError> {
+    let facts = tables(session, Tables::Named(std::slice::from_ref(table))).await?.tables;
+    Ok(facts.get(table).and_then(|facts| facts.rows).unwrap_or(0))
+}

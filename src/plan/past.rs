@@ -1,0 +1,355 @@
+//! What the statements that a migration tool has sent so far mean for its next one.
+//!
+//! `apply` sees a whole migration, and puts triggers before a backfill whose source will go. A tool sends one statement at a
+//! time. So the same analysis runs over its past and its next statement, and says what must be noted now, or checked now.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use super::analyze::analyzer::StatementAnalyzer;
+use super::analyze::input::Input;
+use super::backfill::key_gaps::{dropped_foreign_keys, key_gaps};
+use super::backfill::{RowHistory, SourceColumn};
+use super::facts::TableName;
+use super::shadow_table::{joins_alike, parent_of};
+use super::watch::late::LateWatch;
+use super::watch::wanted::{Purpose, WantedWatch};
+use super::{Analysis, EarlierFill, PartOf, Replay};
+use crate::ddl::model::{Catalog, ForeignKey, Object, Table};
+use crate::ddl::{ServerProfile, parse};
+use crate::sql::{Dialect, Position, dialect_after, quote_name};
+use crate::usage::Program;
+
+/// A statement that the tool has sent.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Sent {
+    /// Identifies the statement and its values.
+    pub(crate) digest: String,
+    pub(crate) sql: String,
+    pub(crate) kind: SentKind,
+    pub(crate) database: Option<String>,
+    /// The SETs that give another session the settings of the tool's.
+    pub(crate) settings: Vec<String>,
+    /// Another session can run the row change again, with the same result.
+    pub(crate) may_replay: bool,
+    /// The statement has committed. A query is done once the tool has written something after it.
+    pub(crate) is_done: bool,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum SentKind {
+    #[default]
+    Schema,
+    Rows,
+    Query,
+}
+
+/// A table as it was when the tool first named it. It has no definition if it was not there.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct FirstDefinition {
+    pub(crate) table: TableName,
+    pub(crate) sql: Option<String>,
+}
+
+pub(crate) struct Past<'a> {
+    pub(crate) definitions: Vec<&'a FirstDefinition>,
+    pub(crate) programs: &'a [Program],
+    pub(crate) statements: Vec<&'a Sent>,
+    pub(crate) dialect: Dialect,
+}
+
+/// What the next statement has to do with the writes of clients.
+#[derive(Default)]
+pub(crate) struct Concerns {
+    /// The tables that a row change or a query uses. The rest holds only if all of them have a [`FirstDefinition`].
+    pub(crate) tables: BTreeSet<TableName>,
+    /// The columns that it reads, of those that clients may write.
+    pub(crate) reads: Vec<SourceColumn>,
+    /// The columns that it may change itself, before it and after it. One that it drops has no second value.
+    pub(crate) changes: Vec<(SourceColumn, Option<SourceColumn>)>,
+    /// It completes a fill that can be replayed. The id of a fill is the digest of its first statement.
+    pub(crate) fill: Option<(String, Replay)>,
+    /// The fills that are replayed before it.
+    pub(crate) replays: Vec<LateWatch>,
+    /// What it takes away from readers that no replay covers.
+    pub(crate) removes: Vec<RemovedSource>,
+    /// A query for a row in which a client has stored a value that this fill would overwrite.
+    pub(crate) overwrites: Option<String>,
+    pub(crate) drops_keys: Vec<KeyState>,
+    /// The foreign keys that it adds, and that an earlier statement has dropped.
+    pub(crate) restores_keys: Vec<KeyState>,
+}
+
+pub(crate) struct RemovedSource {
+    /// The column, or all columns of a table.
+    pub(crate) columns: Vec<SourceColumn>,
+    pub(crate) is_whole_table: bool,
+    /// The place of the reader among the statements of the past.
+    pub(crate) reader: usize,
+}
+
+/// A foreign key that is off for a while.
+pub(crate) struct KeyState {
+    /// The same for the key that is dropped and the one that is added in its place.
+    pub(crate) id: String,
+    pub(crate) name: String,
+    /// The FROM and WHERE of the rows that have no parent.
+    pub(crate) orphans: String,
+}
+
+impl Past<'_> {
+    pub(crate) fn concerns(&self, next: &Sent) -> Concerns {
+        let mut profile = ServerProfile::of(self.dialect.version);
+        profile.settings.dialect = self.dialect;
+        let mut catalog = self.first_catalog(&profile);
+        let mut analyzer = StatementAnalyzer::new(&mut catalog, self.programs, &profile);
+        for sent in &self.statements {
+            self.add(&mut analyzer, sent, sent.may_replay && sent.is_done);
+        }
+        let (_, history, catalog) = analyzer.so_far();
+        let before = history.columns(catalog);
+        history.exposed.clear();
+        self.add(&mut analyzer, next, next.may_replay);
+        let (analyses, history, catalog) = analyzer.so_far();
+        let Some(analysis) = analyses.last() else { return Concerns::default() };
+
+        let (index, after) = (analysis.index, history.columns(catalog));
+        let replays = if next.kind == SentKind::Schema { self.replays(analysis) } else { Vec::new() };
+        let change = |old: &SourceColumn| {
+            let new = after.iter().find(|new| new.id == old.id);
+            let is_emptied = history.exposed.iter().any(|(removed, _)| removed.for_good && old.is_in(removed));
+            let is_changed = match next.kind {
+                SentKind::Schema => is_emptied || new.is_none_or(|new| !new.is_stored_as(old)),
+                SentKind::Rows => history.is_written_by(index, old),
+                SentKind::Query => false,
+            };
+            is_changed.then(|| (old.clone(), new.cloned()))
+        };
+        Concerns {
+            tables: history.tables_used_by(index),
+            reads: before.iter().filter(|source| history.is_read_by(index, source)).cloned().collect(),
+            changes: before.iter().filter_map(change).collect(),
+            fill: self.fill(history, next),
+            removes: self.removed_sources(history, &before, &replays, next),
+            replays,
+            overwrites: overwritten_values_query(analysis),
+            drops_keys: dropped_foreign_keys(analysis).filter_map(|(table, key)| KeyState::of(table, key)).collect(),
+            restores_keys: restored_keys(analyses),
+        }
+    }
+
+    fn first_catalog(&self, profile: &ServerProfile) -> Catalog {
+        let mut catalog = Catalog::new(profile.settings.clone());
+        // The server prints definitions in its plain dialect.
+        let printed = Dialect::new(self.dialect.version);
+        for FirstDefinition { table, sql } in &self.definitions {
+            match sql {
+                Some(sql) => drop(catalog.apply(&parse(sql, printed), sql, Some(&table.database))),
+                None => {
+                    let database = catalog.databases.entry(table.database.clone()).or_default();
+                    database.objects.insert(table.table.clone(), Object::Gone);
+                }
+            }
+        }
+        catalog
+    }
+
+    fn add(&self, analyzer: &mut StatementAnalyzer<'_>, sent: &Sent, may_replay: bool) {
+        analyzer.add_statement(Input {
+            file: "",
+            tenant: None,
+            position: Position { line: 1, column: 1 },
+            text: &sent.sql,
+            dialect: dialect_after(&sent.settings, self.dialect),
+            database: sent.database.as_deref(),
+            known: None,
+            part_of: PartOf { written: 0, number: 1, of: 1 },
+            written: None,
+            steps: Vec::new(),
+            routine: None,
+        });
+        let (analyses, history, catalog) = analyzer.so_far();
+        match (sent.kind, analyses.last()) {
+            (SentKind::Query, Some(analysis)) => history.record_query(analysis, &sent.sql, catalog),
+            (SentKind::Rows, Some(analysis)) if !may_replay => history.forbid_replay(analysis.index),
+            _ => {}
+        }
+    }
+
+    fn fill(&self, history: &RowHistory, next: &Sent) -> Option<(String, Replay)> {
+        let replay = history.replay_of_last().filter(|_| next.kind == SentKind::Rows)?;
+        let first = self.statements.get(replay.statement - 1).copied().unwrap_or(next);
+        replay.why_not_recomputable(self.dialect).is_none().then(|| (first.digest.clone(), replay))
+    }
+
+    /// Of the watches that `apply` would end at a statement, those whose replay needs no record of the writes so far: it is
+    /// computed again, or finds its rows by their NULL.
+    fn replays(&self, analysis: &Analysis) -> Vec<LateWatch> {
+        let late = |wanted: &WantedWatch| {
+            let replayed = wanted.replay.as_ref().filter(|_| wanted.until == analysis.index)?;
+            let finds_its_rows = match wanted.purpose {
+                Purpose::Source { for_good, .. } => {
+                    for_good && replayed.replay.why_not_recomputable(self.dialect).is_none()
+                }
+                _ => !replayed.replay.needs_check(),
+            };
+            let sent = |number: &usize| self.statements.get(number - 1).copied();
+            let first = sent(&replayed.replay.statement).filter(|_| finds_its_rows)?;
+            let Sent { digest: id, database, settings, .. } = first.clone();
+            let shares_settings = replayed.statements.iter().filter_map(sent).all(|it| it.settings == settings);
+            shares_settings
+                .then(|| LateWatch::of_fill(wanted.clone(), EarlierFill { id, database, settings }, analysis))
+        };
+        let mut replays = Vec::<LateWatch>::new();
+        for watch in analysis.backfill.watches.iter().filter_map(late) {
+            if !replays.iter().any(|other| other.replay() == watch.replay()) {
+                replays.push(watch);
+            }
+        }
+        replays
+    }
+
+    fn removed_sources(
+        &self,
+        history: &RowHistory,
+        before: &[SourceColumn],
+        replays: &[LateWatch],
+        next: &Sent,
+    ) -> Vec<RemovedSource> {
+        let mut sources = Vec::new();
+        for (removed, number) in history.exposed.iter().filter(|(removed, _)| removed.for_good) {
+            let Some(reader) = self.statements.get(number - 1) else { continue };
+            // Between its own queries and row changes, and inside one transaction, the tool is as safe as without `schema`.
+            let is_tools_own = next.kind == SentKind::Rows && (reader.kind == SentKind::Query || !reader.is_done);
+            if !is_tools_own && !replays.iter().any(|watch| watch.covers(*number, &removed.table)) {
+                let columns = before.iter().filter(|source| source.is_in(removed)).cloned().collect();
+                sources.push(RemovedSource { columns, is_whole_table: removed.column.is_none(), reader: number - 1 });
+            }
+        }
+        sources
+    }
+}
+
+/// Where a fill writes a new column or table under a name that clients know, they may have been there first.
+fn overwritten_values_query(analysis: &Analysis) -> Option<String> {
+    let is_target = |watch: &&WantedWatch| matches!(watch.purpose, Purpose::Target { .. });
+    let table = analysis.backfill.watches.iter().find(is_target)?.table.quoted();
+    let parts = analysis.backfill.rows.as_ref()?.parts.as_ref().filter(|parts| parts.shown.is_none())?;
+    Some(format!("SELECT 1 FROM {table} WHERE NOT ({}) LIMIT 1", parts.only_where.as_ref()?))
+}
+
+fn restored_keys(analyses: &[Analysis]) -> Vec<KeyState> {
+    let Some((Analysis { after: Some(table), .. }, earlier)) = analyses.split_last() else { return Vec::new() };
+    let name = TableName::new(table.database.as_deref().unwrap_or_default(), &table.name);
+    let in_use = (0..earlier.len()).filter(|at| !analyses[*at].data.fresh);
+    let gaps = in_use.flat_map(|at| key_gaps(analyses, at)).filter(|gap| gap.again == earlier.len());
+    let added = |dropped| table.foreign_keys.iter().find(|key| joins_alike(&name, dropped, key));
+    gaps.filter_map(|gap| KeyState::of(table, added(gap.foreign_key?)?)).collect()
+}
+
+impl KeyState {
+    fn of(table: &Table, key: &ForeignKey) -> Option<Self> {
+        let child = TableName::new(table.database.as_ref()?, &table.name);
+        let (parent, mut is_set, mut joins) = (parent_of(&child, key), Vec::new(), Vec::new());
+        for (id, referenced) in key.columns.iter().zip(&key.parent_columns) {
+            let column = format!("child.{}", quote_name(&table.column_by_id(*id)?.name));
+            is_set.push(format!("{column} IS NOT NULL"));
+            joins.push(format!("parent.{} = {column}", quote_name(referenced)));
+        }
+        let orphans = format!(
+            "FROM {} child WHERE {} AND NOT EXISTS (SELECT 1 FROM {} parent WHERE {})",
+            child.quoted(),
+            is_set.join(" AND "),
+            parent.quoted(),
+            joins.join(" AND ")
+        );
+        Some(Self { id: format!("{child} {:?} {parent}", key.columns), name: key.name.clone(), orphans })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sql::ServerVersion;
+
+    const TABLES: [(&str, Option<&str>); 3] = [
+        (
+            "t",
+            Some("CREATE TABLE t (id INT PRIMARY KEY, old INT, n INT, CONSTRAINT k FOREIGN KEY (n) REFERENCES p (id))"),
+        ),
+        ("p", Some("CREATE TABLE p (id INT PRIMARY KEY)")),
+        ("u", None),
+    ];
+
+    /// The concerns of the last statement, after all others have committed.
+    fn concerns(script: &str) -> Concerns {
+        let sent = |sql: &str| Sent {
+            sql: sql.to_owned(),
+            kind: match sql.split(' ').next() {
+                Some("SELECT") => SentKind::Query,
+                Some("UPDATE" | "INSERT" | "DELETE") => SentKind::Rows,
+                _ => SentKind::Schema,
+            },
+            database: Some("d".to_owned()),
+            may_replay: !sql.contains('?'),
+            is_done: true,
+            ..Sent::default()
+        };
+        let all = Vec::from_iter(script.split("; ").map(sent));
+        let definitions =
+            TABLES.map(|(name, sql)| FirstDefinition { table: TableName::new("d", name), sql: sql.map(String::from) });
+        let (next, earlier) = all.split_last().unwrap();
+        let dialect = Dialect::new(ServerVersion::new(10, 11, 19));
+        Past { definitions: definitions.iter().collect(), programs: &[], statements: earlier.iter().collect(), dialect }
+            .concerns(next)
+    }
+
+    #[test]
+    fn a_removed_source_is_replayed_or_compared() {
+        for (middle, replays, compared) in [
+            ("UPDATE t SET new = old", 1, 0),
+            ("UPDATE t SET new = old; UPDATE t SET new = 0 WHERE id = 5", 1, 0),
+            ("UPDATE t SET new = old; ALTER TABLE t MODIFY new INT NOT NULL", 1, 0),
+            ("UPDATE t SET new = old; UPDATE t SET new = ? WHERE id = ?", 0, 1),
+            ("UPDATE t SET new = old; INSERT INTO t (id, new) VALUES (1, 1)", 0, 1),
+            ("UPDATE t SET new = old + RAND()", 0, 1),
+            ("SELECT * FROM t; UPDATE t SET new = ? WHERE id = ?", 0, 1),
+            ("SELECT n FROM t; UPDATE t SET new = ? WHERE id = ?", 0, 0),
+            ("CREATE TABLE u (id INT PRIMARY KEY, v INT); INSERT INTO u SELECT id, old FROM t", 1, 0),
+        ] {
+            let found = concerns(&format!("ALTER TABLE t ADD new INT; {middle}; ALTER TABLE t DROP old"));
+            assert_eq!((found.replays.len(), found.removes.len()), (replays, compared), "{middle}");
+        }
+    }
+
+    #[test]
+    fn a_source_is_known_again_under_another_name() {
+        let read = concerns("SELECT old FROM t").reads;
+        let found = concerns(
+            "SELECT old FROM t; RENAME TABLE t TO u; ALTER TABLE u CHANGE old was INT; ALTER TABLE u DROP was",
+        );
+        let removed = &found.removes[0].columns[0];
+        assert_eq!((&removed.id, &*removed.table.table, &*removed.column.name), (&read[0].id, "u", "was"));
+    }
+
+    #[test]
+    fn a_statement_changes_only_what_it_sets_unless_rows_come_or_go() {
+        for (sql, changed) in
+            [("UPDATE t SET n = 1", "n"), ("UPDATE t SET id = -id", "id old n"), ("DELETE FROM p", "id")]
+        {
+            let names = Vec::from_iter(concerns(sql).changes.into_iter().map(|(before, _)| before.column.name));
+            assert_eq!(names.join(" "), changed, "{sql}");
+        }
+    }
+
+    #[test]
+    fn a_foreign_key_that_comes_back_is_known_as_the_one_that_was_dropped() {
+        let drop = "ALTER TABLE t DROP FOREIGN KEY k";
+        let restored = concerns(&format!("{drop}; ALTER TABLE t ADD FOREIGN KEY (n) REFERENCES p (id)")).restores_keys;
+        assert_eq!(restored[0].id, concerns(drop).drops_keys[0].id);
+        assert!(concerns("ALTER TABLE t ADD FOREIGN KEY (old) REFERENCES p (id)").restores_keys.is_empty());
+    }
+}
