@@ -54,6 +54,7 @@ mod question;
 mod record;
 mod refusal;
 mod resent;
+mod row_change;
 mod shortcut;
 mod still_applied;
 mod throwaway;
