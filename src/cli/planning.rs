@@ -131,6 +131,7 @@ impl RequestArgs {
             carried: None,
             swaps_back: Vec::new(),
             keeps_values: false,
+            late_watches: Vec::new(),
             aside: Vec::new(),
             once: self.once_mode(&texts)?,
             texts,
