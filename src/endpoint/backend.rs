@@ -35,6 +35,8 @@ pub struct BackendConnection {
     busy: bool,
     /// What `ROW_COUNT()` would be, had the last statement run in this session.
     pub(super) row_count: Option<u64>,
+    /// How many rows the last command has changed.
+    pub(super) changed_rows: u64,
     /// The last command ended with an error.
     pub(super) has_failed: bool,
     /// The error with which the server has aborted the client's transaction, until the client has it. The server reports an abort
@@ -55,6 +57,15 @@ pub struct Reply {
     pub(super) has_run_record: bool,
     /// The statement has committed its rows, although the client's transaction goes on.
     pub(crate) early_commit: Option<Box<EarlyCommit>>,
+    /// The engine has not run the row change, so this is no answer for the client.
+    pub(super) handed_back: Option<Box<HandedBack>>,
+}
+
+/// A row change that must run in the client's session.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct HandedBack {
+    /// Why it cannot run in chunks, as sentences.
+    pub(super) why: String,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -78,7 +89,17 @@ impl ServerError {
 
 impl BackendConnection {
     pub(super) fn new(wire: Wire, agreed: Agreed, thread: u32) -> Self {
-        Self { wire, agreed, status: 0, thread, busy: false, row_count: None, has_failed: false, abort: None }
+        Self {
+            wire,
+            agreed,
+            status: 0,
+            thread,
+            busy: false,
+            row_count: None,
+            changed_rows: 0,
+            has_failed: false,
+            abort: None,
+        }
     }
 
     /// The node's number for the session.
@@ -116,6 +137,11 @@ impl BackendConnection {
             self.take_abort();
         }
         Ok(reply)
+    }
+
+    /// Commits in the client's place, whatever `completion_type` says.
+    pub(super) async fn commit(&mut self) -> io::Result<Reply> {
+        self.forward(&query("COMMIT AND NO CHAIN NO RELEASE"), Kind::Results).await
     }
 
     /// The answer to a change of rows that ran in another session. `id` is the first AUTO_INCREMENT value that it made, or 0.
@@ -198,6 +224,7 @@ impl BackendConnection {
                 ResponseState::File => self.wire.send(&packets(message.number.wrapping_add(1), &[])).await?,
                 ResponseState::End => {
                     (self.status, self.has_failed) = (answer.status.unwrap_or(self.status), answer.failed);
+                    self.changed_rows = answer.changed_rows;
                     reply.status_at = answer.status_at.map(|place| at + place);
                     reply.error = answer.failed.then(|| ServerError::read(payload));
                     if reply.has_lost_conflict() && self.is_in_transaction() {
@@ -240,6 +267,11 @@ impl Reply {
     /// An OK. It says nothing of the session, which [`Reply::add_status`] does.
     pub fn done() -> Self {
         Self::of(&[0, 0, 0, 0, 0, 0, 0], Some(3), None)
+    }
+
+    /// The engine's answer to a row change that it has not run, because it cannot run in chunks.
+    pub(crate) fn hand_back(why: String) -> Self {
+        Self { handed_back: Some(Box::new(HandedBack { why })), ..Self::default() }
     }
 
     /// This reply, to a statement that the journal has as a run.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::ddl::ast::{Body, Class, Kind, ObjectName, Statement};
-use crate::dml::{self, Name, Verb};
+use crate::dml::{self, Name, SessionUse, Verb};
 use crate::sql::{self, Dialect, Function, ProgramStatement, TokenKind};
 use crate::wire::Message;
 
@@ -50,6 +50,10 @@ pub(super) enum Intent {
 }
 
 impl Intent {
+    pub(super) fn may_change_rows(&self) -> bool {
+        matches!(self, Self::Rows | Self::Bulk(_) | Self::Call)
+    }
+
     pub(super) fn ends_transaction(&self) -> bool {
         matches!(self, Self::Commit | Self::Rollback | Self::Begin)
     }
@@ -130,17 +134,39 @@ pub(super) fn may_read_rows(text: &str, asked: &Intent, dialect: Dialect) -> boo
         && sql::tokens(text, dialect).iter().any(|token| token.is_word(text, "FROM") || token.is_punct(b'('))
 }
 
-/// The tables of an UPDATE, a DELETE or an INSERT .. SELECT that needs nothing of its session, and leaves it nothing.
+/// Whether a SET may turn `autocommit` on, which commits.
+pub(super) fn turns_autocommit_on(text: &str, dialect: Dialect) -> bool {
+    let sets_it_on = |assignment: &[sql::Token]| {
+        let Some(equals) = assignment.iter().position(|token| token.is_punct(b'=')) else { return false };
+        let (name, value) = assignment.split_at(equals);
+        let is_it = |word: &sql::Token| {
+            let word = word.text(text).to_ascii_lowercase();
+            ["autocommit", "@@autocommit", "@@session.autocommit", "@@local.autocommit"].contains(&word.as_str())
+        };
+        let is_off = matches!(value, [_, off] if off.text(text) == "0" || off.is_any(text, &["OFF", "FALSE"]));
+        name.iter().any(is_it) && !is_off
+    };
+    sql::comma_separated(&sql::tokens(text, dialect)).any(sets_it_on)
+}
+
+/// The tables of an UPDATE, a DELETE or an INSERT .. SELECT that needs at most the user variables of its session, and leaves
+/// it nothing.
 fn bulk_change_tables(text: &str, dialect: Dialect) -> Option<Vec<Name>> {
     let change = dml::change(text, dialect)?;
     let many = matches!(change.verb, Verb::Update | Verb::Delete) || change.divisible.is_ok();
     let is_own = |token: &sql::Token| {
-        matches!(token.kind, TokenKind::Variable | TokenKind::Punct(b'?'))
+        token.is_punct(b'?')
+            || token.kind == TokenKind::Variable && token.text(text).starts_with("@@")
             || token.is_word(text, "RETURNING")
             || token.kind == TokenKind::Word && Function::Caller.applies_to(token.text(text))
     };
-    let any_session = !change.needs_session && !sql::tokens(text, dialect).iter().any(is_own);
-    (many && any_session).then_some(change.named)
+    let only_reads_variables = || {
+        let uses = SessionUse::of(text, dialect);
+        uses.sets.is_empty() && !uses.looks_back
+    };
+    let any_session =
+        || (!change.needs_session || only_reads_variables()) && !sql::tokens(text, dialect).iter().any(is_own);
+    (many && any_session()).then_some(change.named)
 }
 
 /// `PREPARE name FROM text`, `EXECUTE name USING ..`, `EXECUTE IMMEDIATE text USING ..`.
@@ -225,11 +251,15 @@ impl Prepared {
     }
 
     /// An EXECUTE with the types of its parameters. A client sends them with the first one only, which the node may not have got.
+    /// It names its statement by number, since the engine prepares statements in the session too.
     pub(super) fn with_types(&mut self, message: &Message) -> Message {
         const EXECUTE: u8 = 0x17;
         let mut payload = message.payload.clone();
         let number = statement_id(&payload).filter(|_| payload[0] == EXECUTE);
         let number = number.and_then(|number| if number == LAST_PREPARED_ID { self.last } else { Some(number) });
+        if let Some(number) = number {
+            payload[1..5].copy_from_slice(&number.to_le_bytes());
+        }
         if let Some(types) = number.and_then(|number| self.types.get_mut(&number)).filter(|types| !types.is_empty()) {
             // After the number: a flag, a count, and a bit for each NULL.
             let flag = 10 + (types.len() / 2).div_ceil(8);
@@ -297,7 +327,8 @@ mod tests {
             ("UPDATE d.t SET a = 1", Intent::Bulk(vec![(Some("d".to_owned()), "t".to_owned())])),
             ("UPDATE t SET a = ?", Intent::Rows),
             ("DELETE FROM t RETURNING a", Intent::Rows),
-            ("UPDATE t SET a = @x", Intent::Rows),
+            ("UPDATE t SET a = @x", Intent::Bulk(vec![(None, "t".to_owned())])),
+            ("UPDATE t SET a = (@x := @x + 1)", Intent::Rows),
             ("INSERT INTO t VALUES (1)", Intent::Rows),
             ("CALL p()", Intent::Call),
             ("UPDATE t SET a = CURRENT_USER()", Intent::Rows),
@@ -311,6 +342,19 @@ mod tests {
             ("COMMIT", Intent::Commit),
         ] {
             assert_eq!(classify(text, dialect), expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn only_turning_autocommit_on_commits() {
+        for (text, commits) in [
+            ("SET AUTOCOMMIT = 1", true),
+            ("SET @a = 0, @@session.autocommit = ON", true),
+            ("SET autocommit = @old", true),
+            ("SET autocommit = 0, @a = 1", false),
+            ("SET @old = @@autocommit", false),
+        ] {
+            assert_eq!(turns_autocommit_on(text, Dialect::new(ServerVersion::new(10, 11, 19))), commits, "{text}");
         }
     }
 

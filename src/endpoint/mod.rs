@@ -5,13 +5,17 @@
 //! [`Endpoint::requests`], and the client waits for the answer. `docs/guides/frameworks.md` is the user's view.
 
 mod backend;
+mod bound_values;
 mod classify;
 mod client;
 mod dry_run;
 pub(crate) mod replay;
 mod response;
 mod retry;
+mod shape;
+mod sizes;
 mod transaction;
+mod write_set;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -28,9 +32,13 @@ pub(crate) use backend::{BackendConnection, Reply, ServerError, Texts};
 pub(crate) use dry_run::Throwaway;
 pub(crate) use replay::Write;
 use replay::{Answer, Doubt, EarlyCommit, MemoryIndex, Replay};
+use sizes::Sizes;
+pub(crate) use sizes::TableSize;
+pub(crate) use write_set::{Stall, WriteSet};
 
-use crate::config::{Node, Tls};
+use crate::config::{Node, Settings};
 use crate::migration::repair_step;
+use crate::plan::Policy;
 use crate::sql::{Dialect, TableName, for_digest, tokens};
 use crate::wire::{Encryption, PasswordProof, TlsOffer, Wire};
 
@@ -60,6 +68,18 @@ pub enum Request {
     Lock(Lock, Waiting),
     /// In a dry run: a client has logged in whose account sees these databases.
     Copy(Vec<String>, Waiting),
+    /// A client's transaction is held against `max_stall`.
+    Weigh(Weighing),
+}
+
+/// What the endpoint asks about the size of a transaction.
+pub enum Weighing {
+    /// The size of a table; `None` if the node has none of that name.
+    Size(TableName, oneshot::Sender<Option<TableSize>>),
+    /// How many rows InnoDB has counted for the open transaction of the session with this number.
+    Rows(u32, oneshot::Sender<u64>),
+    /// A commit stalls the cluster. An error forbids it.
+    Stall(Stall, oneshot::Sender<Reply>),
 }
 
 /// A completed statement that has come again, and is in doubt.
@@ -135,6 +155,8 @@ pub struct Change {
     pub settles: Vec<EarlyCommit>,
     /// The session is not in autocommit mode, so the client expects that it can roll a row change back.
     pub expects_rollback: bool,
+    /// The row change was rolled back, because it had changed too many rows for one write set.
+    pub was_too_large: bool,
     pub sql: String,
     /// The dialect in which the session parses the statement.
     pub dialect: Dialect,
@@ -163,6 +185,8 @@ struct EndpointState {
     replay: Arc<Mutex<Replay>>,
     seen: Arc<Mutex<Seen>>,
     throwaway: Option<Throwaway>,
+    policy: Arc<Policy>,
+    sizes: Arc<Mutex<Sizes>>,
 }
 
 fn locked<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -267,11 +291,11 @@ impl Endpoint {
     pub async fn open(
         address: impl ToSocketAddrs,
         node: Node,
-        tls: &Tls,
+        settings: &Settings,
         throwaway: Option<Throwaway>,
     ) -> io::Result<Self> {
         // A server that asks for the password itself over an encrypted way gets none from a client that sees no encryption.
-        let mut encryption = Encryption::new(tls, &node.address)?;
+        let mut encryption = Encryption::new(&settings.tls, &node.address)?;
         encryption.proven = false;
         let listener = TcpListener::bind(address).await?;
         let (sender, requests) = mpsc::unbounded_channel();
@@ -287,6 +311,8 @@ impl Endpoint {
             replay: Arc::default(),
             seen: Arc::default(),
             throwaway,
+            policy: Arc::new(settings.policy.clone()),
+            sizes: Arc::default(),
         };
         let endpoint = Self { address: listener.local_addr()?, requests, doors, shared: shared.clone() };
         tokio::spawn(async move {

@@ -1,4 +1,4 @@
-//! Where a server's answer ends. Nothing else in it is read.
+//! Where a server's answer ends, and how many rows it says were changed. Nothing else in it is read.
 //!
 //! The forms are those of the client/server protocol, "Server response packets": an OK, an error, a request for a local
 //! file, or columns and rows. What is tracked is how many packets are still to come.
@@ -84,6 +84,8 @@ pub(super) struct Response {
     pub(super) status_at: Option<usize>,
     /// The answer ended with an error.
     pub(super) failed: bool,
+    /// How many rows its statements have changed.
+    pub(super) changed_rows: u64,
 }
 
 impl Response {
@@ -97,7 +99,7 @@ impl Response {
             Kind::Rows => Expected::Rows,
             Kind::Prepared => Expected::Prepared,
         };
-        Some(Self { form, next, goes_on: false, status: None, status_at: None, failed: false })
+        Some(Self { form, next, goes_on: false, status: None, status_at: None, failed: false, changed_rows: 0 })
     }
 
     /// Takes the next packet: the beginning of its payload, and how long it is.
@@ -126,6 +128,7 @@ impl Response {
             Expected::Head => match first {
                 OK => {
                     self.ok(payload);
+                    self.changed_rows += changed_rows(payload).unwrap_or(0);
                     self.state_after_result()
                 }
                 FILE => ResponseState::File,
@@ -215,6 +218,15 @@ impl Response {
     }
 }
 
+/// The rows that the statement of an OK has changed. Its count also has those that an UPDATE has only found, if the client wants
+/// that, and a replaced row twice; its text says better.
+fn changed_rows(ok: &[u8]) -> Option<u64> {
+    let (affected, _) = length_encoded_int(ok.get(1..)?)?;
+    let text = String::from_utf8_lossy(ok);
+    let after = |label: &str| text.split_once(label)?.1.split_once(' ')?.0.parse().ok();
+    Some(after("Changed: ").or_else(|| after("Records: ")).map_or(affected, |rows: u64| rows.min(affected)))
+}
+
 /// A number whose first byte says how long it is, and that length.
 pub(super) fn length_encoded_int(bytes: &[u8]) -> Option<(u64, usize)> {
     let more = match bytes.first()? {
@@ -276,6 +288,15 @@ mod tests {
             let mut expected = vec![ResponseState::More; packets.len() - 1];
             expected.push(ResponseState::End);
             assert_eq!(steps(kind, form, &packets), expected, "{kind:?} {form:?} {packets:?}");
+        }
+    }
+
+    #[test]
+    fn only_changed_rows_are_counted() {
+        for (text, rows) in
+            [("", 9), ("(Rows matched: 9  Changed: 2  Warnings: 0", 2), ("&Records: 5  Duplicates: 4", 5)]
+        {
+            assert_eq!(changed_rows(&[&[0, 9, 0, 2, 0, 0, 0], text.as_bytes()].concat()), Some(rows), "{text}");
         }
     }
 

@@ -10,7 +10,8 @@ use crate::server_error;
 /// ER_LOCK_DEADLOCK, and ER_CHECKREAD of `innodb_snapshot_isolation`.
 const LOST_CONFLICT: [u16; 2] = [server_error::LOCK_DEADLOCK, server_error::CHECKREAD];
 /// The most attempts at a statement that loses a conflict.
-const TRIES: u32 = 20;
+pub(super) const TRIES: u32 = 20;
+pub(super) const BACKOFF: Backoff = Backoff::Growing(20);
 
 impl Reply {
     /// The server has rolled the whole transaction back, because another one wanted the same rows.
@@ -25,14 +26,13 @@ impl BackendConnection {
         self.status().autocommit && !self.is_in_transaction()
     }
 
-    /// Runs a row change or a CALL as one transaction, until it commits. It must change nothing that a rollback leaves.
+    /// Runs a CALL as one transaction, until it commits. It must change nothing that a rollback leaves.
     ///
     /// # Errors
     /// When the connection breaks.
     pub(crate) async fn until_committed(&mut self, sql: &str) -> io::Result<Reply> {
         self.ask("SET SESSION autocommit = 0").await?;
-        let mut reply =
-            retry!(TRIES, Backoff::Growing(20), self.as_one_transaction(sql).await?, it if it.has_lost_conflict());
+        let mut reply = retry!(TRIES, BACKOFF, self.as_one_transaction(sql).await?, it if it.has_lost_conflict());
         // These transactions were the endpoint's, and `reply` says how the last one has ended.
         self.take_abort();
         self.ask("SET SESSION autocommit = 1").await?;

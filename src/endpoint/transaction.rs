@@ -7,9 +7,14 @@
 //! the cluster. So is one on many rows that has lost a conflict: beside busy clients it could never finish as one transaction.
 //! Either is an [`EarlyCommit`].
 
+use std::collections::BTreeMap;
+use std::time::Duration;
+
 use super::classify::Intent;
 use super::replay::{Doubt, EarlyCommit, Write};
+use super::write_set::{Stall, WriteSet};
 use crate::plan::{MAX_ROWS_PER_TRANSACTION, MIN_CHUNK_ROWS};
+use crate::sql::{self, Dialect};
 
 /// What the server has last said of a session. Drivers have many ways to set `autocommit`, and all of them show here.
 #[derive(Clone, Copy, Debug)]
@@ -18,13 +23,36 @@ pub(super) struct Status {
     pub(super) in_transaction: bool,
 }
 
-/// What is known of a row change before it runs.
+/// What is known of a row change before it commits.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct RowChange {
     /// It needs what only the client's session has, such as its table locks.
     pub(super) needs_own_session: bool,
-    /// How many rows it is expected to examine; 0 where that is not known, or it cannot run in chunks.
-    pub(super) rows: u64,
+    pub(super) rows: Rows,
+    /// The most of its rows that `apply` sends as one transaction.
+    pub(super) limit: u64,
+}
+
+/// How many rows a statement is about; 0 where that is not known, or it cannot run in chunks.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Rows {
+    /// The server expects to examine so many. It may change none of them, or more.
+    Examined(u64),
+    /// The server has counted them, or they are all of a table.
+    Changed(u64),
+}
+
+impl RowChange {
+    /// Whether it is too large for one transaction. Chunks take a rollback away, so an estimate decides only where a count,
+    /// which may have to be rolled back, would cost too much.
+    fn is_too_large(self) -> bool {
+        /// How many times the limit a statement may examine, and still be counted.
+        const COUNTED_UP_TO: u64 = 10;
+        match self.rows {
+            Rows::Examined(rows) => rows > (COUNTED_UP_TO * self.limit).min(MAX_ROWS_PER_TRANSACTION),
+            Rows::Changed(rows) => rows > self.limit,
+        }
+    }
 }
 
 /// How a row change runs.
@@ -63,6 +91,16 @@ pub(super) struct Transaction {
     pub(super) writes: Vec<Write>,
     /// The statements whose rows are committed already.
     pub(super) early_commits: Vec<EarlyCommit>,
+    /// The rows that its commit sends to the other nodes.
+    pub(super) write_set: WriteSet,
+    /// Those rows at each savepoint, by its name in lower case.
+    savepoints: BTreeMap<String, WriteSet>,
+    /// The stall of those rows is announced.
+    pub(super) is_announced: bool,
+    /// For how long the statements have run whose answers may not count all their rows.
+    pub(super) uncounted_time: Duration,
+    /// Its first statement was rolled back for its size, and is about to go to the engine.
+    pub(super) was_too_large: bool,
     /// How the running statement ends the transaction, if it succeeds. With AND CHAIN or BEGIN, the status does not show an end.
     ending: Option<End>,
 }
@@ -70,11 +108,12 @@ pub(super) struct Transaction {
 impl Transaction {
     /// Decides how the next row change runs.
     pub(super) fn decide(&self, change: RowChange, autocommit: bool) -> Handling {
+        let (Rows::Examined(rows) | Rows::Changed(rows)) = change.rows;
         if change.needs_own_session || !self.is_untouched() {
             Handling::Pass
-        } else if change.rows > MAX_ROWS_PER_TRANSACTION {
+        } else if change.is_too_large() {
             Handling::Chunk
-        } else if autocommit || change.rows > MIN_CHUNK_ROWS {
+        } else if autocommit || rows > MIN_CHUNK_ROWS {
             Handling::Repeat
         } else {
             Handling::Pass
@@ -98,6 +137,32 @@ impl Transaction {
             Intent::Commit | Intent::Begin | Intent::Lock => self.ending = Some(End::Committed),
             _ => {}
         }
+    }
+
+    /// Takes the rows that a ROLLBACK TO undoes out of the write set.
+    pub(super) fn follow_savepoint(&mut self, text: &str, asked: &Intent, dialect: Dialect) {
+        let name = || sql::tokens(text, dialect).last().map(|name| name.unquoted(text, dialect).to_lowercase());
+        match asked {
+            Intent::Savepoint => self.savepoints.extend(name().map(|name| (name, self.write_set.clone()))),
+            Intent::PartialRollback => {
+                if let Some(then) = name().and_then(|name| self.savepoints.get(&name)) {
+                    self.write_set = then.clone();
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Empties the write set, after a rollback that the client's statement outlives.
+    pub(super) fn forget_rows(&mut self) {
+        (self.write_set, self.uncounted_time) = Default::default();
+    }
+
+    /// The stall that a commit now would cause, unless it is announced. From now on it counts as that.
+    pub(super) fn take_stall(&mut self, max_stall: Duration) -> Option<Stall> {
+        let stall = self.write_set.stall(max_stall).filter(|_| !self.is_announced)?;
+        self.is_announced = true;
+        Some(stall)
     }
 
     /// Notes the status after a statement. Returns how that has ended the transaction, if it has.
@@ -135,8 +200,8 @@ mod tests {
     use crate::endpoint::classify::{classify, may_read_rows};
     use crate::sql::{Dialect, ServerVersion};
 
-    const SMALL: RowChange = RowChange { needs_own_session: false, rows: 1 };
-    const LARGE: RowChange = RowChange { rows: u64::MAX, ..SMALL };
+    const SMALL: RowChange = RowChange { needs_own_session: false, rows: Rows::Examined(1), limit: 50_000 };
+    const LARGE: RowChange = RowChange { rows: Rows::Examined(u64::MAX), ..SMALL };
 
     /// Runs statements, each with whether the server reports a transaction after it. Returns also how the last one has ended it.
     fn after(autocommit: bool, statements: &[(&str, bool)]) -> (Transaction, Option<End>) {
@@ -177,9 +242,23 @@ mod tests {
 
     #[test]
     fn a_first_statement_on_many_rows_is_repeated_also_without_autocommit() {
-        let many = RowChange { rows: 20_000, ..SMALL };
+        let many = RowChange { rows: Rows::Examined(20_000), ..SMALL };
         assert_eq!(Transaction::default().decide(many, false), Handling::Repeat);
         assert_eq!(after(false, &[("SELECT n FROM t", true)]).0.decide(many, false), Handling::Pass);
+    }
+
+    #[test]
+    fn the_count_decides_unless_the_estimate_is_far_over_the_limit() {
+        for (rows, limit, is_chunked) in [
+            (Rows::Changed(5_000), 5_000, false),
+            (Rows::Changed(5_001), 5_000, true),
+            (Rows::Examined(20_000), 5_000, false),
+            (Rows::Examined(20_000), 1_000, true),
+            (Rows::Examined(50_001), 50_000, true),
+        ] {
+            let decided = Transaction::default().decide(RowChange { rows, limit, ..SMALL }, true);
+            assert_eq!(decided == Handling::Chunk, is_chunked, "{rows:?} {limit}");
+        }
     }
 
     #[test]

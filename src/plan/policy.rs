@@ -120,6 +120,9 @@ pub struct Policy {
     /// A DELETE without a condition needs consent, as TRUNCATE does.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub confirm_delete_all: bool,
+    /// Under `migrate`, a commit that stalls the cluster needs consent. It decides no method, so plans do not store it.
+    #[serde(skip)]
+    pub confirm_large_write_set: bool,
 }
 
 impl Policy {
@@ -194,6 +197,7 @@ impl Default for Policy {
             definer: None,
             verify_rows: VerifyRows::Auto,
             confirm_delete_all: false,
+            confirm_large_write_set: false,
         }
     }
 }

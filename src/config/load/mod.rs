@@ -385,6 +385,7 @@ impl Source<'_> {
             forbid,
             verify_rows,
             confirm_delete_all: policy.confirm_delete_all.unwrap_or(default.confirm_delete_all),
+            confirm_large_write_set: policy.confirm_large_write_set.unwrap_or(default.confirm_large_write_set),
             keep_dropped: unless_zero(self.duration("keep_dropped", policy.keep_dropped.as_ref(), Duration::ZERO)?),
             definer: policy.definer.clone(),
             keep_old: unless_zero(self.duration("keep_old", policy.keep_old.as_ref(), Duration::ZERO)?),

@@ -1,5 +1,6 @@
 //! One client, from its login to its end.
 
+mod commit;
 mod early_commits;
 mod pump;
 mod row_change;
@@ -14,12 +15,15 @@ use tokio::sync::{Mutex, oneshot};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use pump::pump;
+use row_change::Sent;
 use session_bound::Freed;
 use writes::Writes;
 
 use super::backend::{BackendConnection, Reply};
+use super::bound_values::text_with_values;
 use super::classify::{Intent, Prepared, PreparedText, classify, may_hold_ddl, may_read_rows, without_socket};
 use super::response::{Form, Kind, MORE_RESULTS, Response};
+use super::shape::{Extent, Shape};
 use super::transaction::{End, Handling, Transaction};
 use super::{Change, EndpointState, Lock, Registration, Request, Waiting, dry_run};
 use crate::ddl::ast::ObjectName;
@@ -246,6 +250,7 @@ impl Client {
     /// What a statement that is about to run does to the session, as far as it matters later.
     fn track_session_effects(&mut self, text: &str, asked: &Intent) {
         self.transaction.note(asked, may_read_rows(text, asked, self.dialect));
+        self.transaction.follow_savepoint(text, asked, self.dialect);
         self.follow_writes(text, asked);
         if *asked == Intent::Call {
             self.shared.note_call();
@@ -296,7 +301,8 @@ impl Client {
             )
         };
         let has_file = parts.iter().any(|(part, _)| asks_for_file(part.text));
-        let is_recorded = !has_file && parts.iter().any(|(_, asked)| self.is_recorded(asked));
+        let is_recorded = !has_file
+            && parts.iter().any(|(part, asked)| self.is_recorded(asked) || self.commits_rows(part.text, asked));
         // The status after the last statement does not show where a transaction has ended before it.
         let hides_an_end = !has_file
             && parts.len() > 1
@@ -360,9 +366,11 @@ impl Client {
         }
         self.journal_commit_intent(expected.as_ref(), asked).await;
         self.track_session_effects(text, asked);
+        let (change, began) = (self.weigh(Shape::of(text, self.dialect), None, 0).await?, Instant::now());
         self.relay_command(message, Kind::Results).await?;
         let has_failed = self.backend.lock().await.has_failed;
         if !has_failed {
+            self.count_rows(&change, began).await;
             self.note_write_outcome(expected, Reply::done()).await?;
         }
         self.after_statement(has_failed).await;
@@ -378,9 +386,6 @@ impl Client {
         let replaced =
             row_count.map(|rows| with_row_count(part.text, self.dialect, i64::try_from(rows).unwrap_or(i64::MAX)));
         let command = [&[command::QUERY][..], replaced.as_ref().map_or(part.bytes, String::as_bytes)].concat();
-        if let Intent::Bulk(tables) = &asked {
-            return self.run_bulk_change(part, tables, &command, number).await;
-        }
         let may_repeat = self.handling(part.is_utf8(), 0).await == Handling::Repeat;
         if may_repeat && asked == Intent::Call && replaced.is_none() {
             let reply = self.run_change(part.text, true, number).await?;
@@ -390,9 +395,27 @@ impl Client {
         if let Some(refusal) = self.objection_to_ddl(part.text, &asked).await {
             return Ok(refusal);
         }
-        if may_repeat && self.executes_row_change(&asked).await? {
-            self.track_session_effects(part.text, &Intent::Rows);
-            return self.backend.lock().await.until_committed(replaced.as_deref().unwrap_or(part.text)).await;
+        if self.commits_rows(part.text, &asked)
+            && let Some(refusal) = self.objection_to_commit(number).await?
+        {
+            return Ok(refusal);
+        }
+        let executed = match &asked {
+            Intent::Execute(name) => self.prepared.named(name),
+            Intent::ExecuteText(of) => self.value(of).await?.map(|text| PreparedText { text, database: None }),
+            _ => None,
+        };
+        let (text, home) = executed.as_ref().map_or((part.text, None), |it| (&it.text, it.database.as_deref()));
+        let runs = match executed.as_ref().map(|it| classify(&it.text, self.dialect)) {
+            // The values of USING, and the settings of PREPARE, are those of this session only.
+            Some(Intent::Bulk(_)) => Intent::Rows,
+            inner => inner.unwrap_or_else(|| asked.clone()),
+        };
+        if runs.may_change_rows() {
+            let (shape, is_utf8) = (Shape::of(text, self.dialect), part.is_utf8());
+            return self
+                .run_row_change(Sent { text, asked: &runs, shape, home, is_utf8, command: &command }, number)
+                .await;
         }
         if asked == Intent::Lock {
             self.fence_before_lock(part.text).await?;
@@ -411,11 +434,10 @@ impl Client {
                 }
                 None
             }
-            Intent::Execute(name) => self.prepared.named(&name).and_then(|prepared| {
+            Intent::Execute(_) | Intent::ExecuteText(_) => executed.and_then(|prepared| {
                 database = prepared.database;
                 self.as_change(prepared.text)
             }),
-            Intent::ExecuteText(of) => self.value(&of).await?.and_then(|inner| self.as_change(inner)),
             _ => None,
         };
         match inner {
@@ -441,6 +463,7 @@ impl Client {
             writes: Vec::new(),
             settles: Vec::new(),
             expects_rollback: true,
+            was_too_large: false,
             sql,
             needs_own_session: None,
             dialect: self.dialect,
@@ -449,22 +472,6 @@ impl Client {
         };
         self.shared.requests.send(Request::Inspect(change)).ok()?;
         answer.await.ok().filter(|reply| reply.error.is_some())
-    }
-
-    /// Whether the statement is an EXECUTE of a row change that ROLLBACK undoes completely.
-    async fn executes_row_change(&mut self, asked: &Intent) -> io::Result<bool> {
-        let Intent::Execute(name) = asked else { return Ok(false) };
-        let Some(PreparedText { text, database }) = self.prepared.named(name) else { return Ok(false) };
-        let change = crate::dml::change(&text, self.dialect);
-        let Some(change) = change.filter(|_| SessionUse::of(&text, self.dialect).sets.is_empty()) else {
-            return Ok(false);
-        };
-        for (home, table) in &change.changed {
-            if self.is_temporary_table(home.as_deref().or(database.as_deref()), table).await? {
-                return Ok(false);
-            }
-        }
-        Ok(true)
     }
 
     /// The tables that a row change writes to, as far as their names are those of unreplicated ones.
@@ -565,6 +572,9 @@ impl Client {
         text: &str,
         number: &mut u8,
     ) -> io::Result<Reply> {
+        if let Some(refusal) = self.objection_to_commit(number).await? {
+            return Ok(refusal);
+        }
         let now = if database.is_some() { self.value("DATABASE()").await? } else { None };
         let Some((then, now)) = database.zip(now).filter(|(then, now)| then != now) else {
             return self.change_schema(text, number).await;
@@ -580,10 +590,8 @@ impl Client {
 
     /// Has a change planned and run, and waits for the answer.
     async fn run_change(&mut self, text: &str, of_rows: bool, number: &mut u8) -> io::Result<Reply> {
-        let closing = || {
-            Reply::refusal(server_error::SERVER_SHUTDOWN, "08S01", "The endpoint is closing. Run the command again.")
-        };
-        let (reply, mut answer) = oneshot::channel();
+        let (reply, answer) = oneshot::channel();
+        let was_too_large = std::mem::take(&mut self.transaction.was_too_large);
         if let Some(abort) = self.backend.lock().await.take_abort() {
             return Ok(abort);
         }
@@ -599,6 +607,7 @@ impl Client {
             writes,
             settles: if of_rows { Vec::new() } else { self.transaction.early_commits.clone() },
             expects_rollback: !self.backend.lock().await.status().autocommit,
+            was_too_large,
             sql,
             needs_own_session,
             dialect: self.dialect,
@@ -607,29 +616,8 @@ impl Client {
         };
         // A request that cannot be sent is dropped, which ends the wait below.
         let _ = self.shared.requests.send(Request::Change(change));
-        let (mut next, mut is_there) = (Instant::now() + KEEP_ALIVE_INTERVAL, true);
-        let mut answer = loop {
-            tokio::select! {
-                heard = self.wire.fill(), if is_there && self.wire.unread().is_empty() => {
-                    is_there = heard.is_ok();
-                    if !is_there {
-                        tracing::warn!("{CLIENT_GONE}");
-                    }
-                }
-                answer = &mut answer => break answer.unwrap_or_else(|_| closing()),
-                () = sleep_until(next) => {
-                    next = Instant::now() + KEEP_ALIVE_INTERVAL;
-                    if self.hears_progress && is_there {
-                        self.wire.send(&progress_packet(*number)).await?;
-                        *number = number.wrapping_add(1);
-                    }
-                    // The session may be the one that runs the change.
-                    if let Ok(mut backend) = self.backend.try_lock() {
-                        backend.keep_alive().await?;
-                    }
-                }
-            }
-        };
+        let mut answer = self.wait_for_engine(answer, number).await?;
+        super::locked(&self.shared.sizes).forget_named_in(text);
         let mut backend = self.backend.lock().await;
         // The engine has answered with any conflict that the client's transaction has lost.
         backend.take_abort();
@@ -652,6 +640,36 @@ impl Client {
         Ok(answer)
     }
 
+    /// Waits for the engine's answer, and keeps the client and its session alive meanwhile.
+    async fn wait_for_engine(&mut self, mut answer: oneshot::Receiver<Reply>, number: &mut u8) -> io::Result<Reply> {
+        let closing = || {
+            Reply::refusal(server_error::SERVER_SHUTDOWN, "08S01", "The endpoint is closing. Run the command again.")
+        };
+        let (mut next, mut is_there) = (Instant::now() + KEEP_ALIVE_INTERVAL, true);
+        loop {
+            tokio::select! {
+                heard = self.wire.fill(), if is_there && self.wire.unread().is_empty() => {
+                    is_there = heard.is_ok();
+                    if !is_there {
+                        tracing::warn!("{CLIENT_GONE}");
+                    }
+                }
+                answer = &mut answer => return Ok(answer.unwrap_or_else(|_| closing())),
+                () = sleep_until(next) => {
+                    next = Instant::now() + KEEP_ALIVE_INTERVAL;
+                    if self.hears_progress && is_there {
+                        self.wire.send(&progress_packet(*number)).await?;
+                        *number = number.wrapping_add(1);
+                    }
+                    // The session may be the one that runs the change.
+                    if let Ok(mut backend) = self.backend.try_lock() {
+                        backend.keep_alive().await?;
+                    }
+                }
+            }
+        }
+    }
+
     /// PREPARE passes, and the text is remembered.
     async fn prepare(&mut self, message: &Message) -> io::Result<()> {
         if sql::has_one_node_comment(&readable(&message.payload[1..])) {
@@ -664,8 +682,11 @@ impl Client {
                 reply.bytes.get(HEADER_BYTES + 1..HEADER_BYTES + 5).and_then(|four| four.try_into().ok())
         {
             let text = String::from_utf8_lossy(&message.payload[1..]).into_owned();
-            let is_change = matches!(classify(&text, self.dialect), Intent::Change(_) | Intent::Bulk(_));
-            let database = if is_change { self.value("DATABASE()").await? } else { None };
+            let database = match classify(&text, self.dialect) {
+                Intent::Change(_) => self.value("DATABASE()").await?,
+                Intent::Bulk(_) | Intent::Rows => Some(self.database().await?),
+                _ => None,
+            };
             // After the number of the statement, those of its columns and its parameters.
             let parameters = reply
                 .bytes
@@ -700,32 +721,48 @@ impl Client {
             return self.wire.send(&reply.renumbered_packets(&mut number)).await;
         }
         let text = text.unwrap_or_default();
-        let is_bulk = matches!(found, Intent::Bulk(_)) && is_exact && self.value("DATABASE()").await? == database;
         // The values come after the command and the statement's number. Long ones were sent ahead, and are not known here.
         let values = message.payload.get(5..).filter(|_| !std::mem::take(&mut self.has_long_data));
-        let expected = match values {
-            Some(values) => self.describe_write(&text, &found, values).await?,
-            None => None,
-        };
-        if expected.is_none() && !is_bulk {
+        let mut number = message.next_number();
+        if self.commits_rows(&text, &found) {
+            let reply = match self.objection_to_commit(&mut number).await? {
+                Some(refusal) => refusal,
+                None => {
+                    self.track_session_effects(&text, &found);
+                    self.backend.lock().await.forward(&message.payload, Kind::Results).await?
+                }
+            };
+            self.after_statement(reply.error.is_some()).await;
+            return self.wire.send(&reply.renumbered_packets(&mut number)).await;
+        }
+        if !found.may_change_rows() {
             self.track_session_effects(&text, &found);
             return self.relay_statement(message).await;
         }
-        let mut number = message.next_number();
-        let done = self.reply_if_done_before(expected.as_ref()).await?;
-        if done.is_none() {
-            self.journal_commit_intent(expected.as_ref(), &found).await;
-        }
-        let reply = match (done, &found) {
-            (Some(reply), _) => reply,
-            (None, Intent::Bulk(tables)) if is_bulk => {
-                let part = Part { text: &text, bytes: text.as_bytes() };
-                let reply = self.run_bulk_change(&part, tables, &message.payload, &mut number).await?;
-                self.note_write_outcome(expected, reply).await?
-            }
-            (None, _) => {
-                self.track_session_effects(&text, &found);
-                let reply = self.backend.lock().await.forward(&message.payload, Kind::Results).await?;
+        let is_known = is_exact && values.is_some() && database == Some(self.database().await?);
+        let bound = is_known.then(|| text_with_values(&text, &message.payload, self.dialect)).flatten();
+        let found = match (&bound, found) {
+            (Some(bound), _) => classify(bound, self.dialect),
+            (None, Intent::Bulk(_)) => Intent::Rows,
+            (None, found) => found,
+        };
+        let expected = match values {
+            Some(values) => self.describe_prepared_write(&text, &found, values, bound.as_deref()).await?,
+            None => None,
+        };
+        let reply = match self.reply_if_done_before(expected.as_ref()).await? {
+            Some(reply) => reply,
+            None => {
+                self.journal_commit_intent(expected.as_ref(), &found).await;
+                let mut shape = Shape::of(&text, self.dialect);
+                // The server forgets the values that were sent ahead.
+                shape.may_run_again &= values.is_some();
+                if message.payload[0] == command::BULK_EXECUTE && shape.extent != Extent::Program {
+                    shape.extent = Extent::Unknown;
+                }
+                let (text, home) = (bound.as_deref().unwrap_or(&text), database.as_deref());
+                let sent = Sent { text, asked: &found, shape, home, is_utf8: is_exact, command: &message.payload };
+                let reply = self.run_row_change(sent, &mut number).await?;
                 self.note_write_outcome(expected, reply).await?
             }
         };
@@ -752,9 +789,15 @@ impl Client {
     /// Closes the record of the transaction, and has the engine journal what stays of it.
     async fn end_transaction(&mut self, end: End) {
         let status = self.backend.lock().await.status();
-        let ended = self.transaction.close(status);
-        // Both requests go out at once: the client may have its answer already, and exit.
-        tokio::join!(biased; self.record_writes(ended.writes, end), self.end_early_commits(ended.early_commits, end));
+        let mut ended = self.transaction.close(status);
+        let stall = ended.take_stall(self.shared.policy.max_stall).filter(|_| end == End::Committed);
+        // All requests go out at once: the client may have its answer already, and exit.
+        tokio::join!(
+            biased;
+            self.record_writes(ended.writes, end),
+            self.end_early_commits(ended.early_commits, end),
+            self.report_past_stall(stall),
+        );
     }
 
     /// Relays a statement whose answer is not read here.
@@ -778,7 +821,7 @@ impl Client {
         let Some(mut answer) = Response::new(kind, Form { short: backend.agreed.short }) else { return Ok(()) };
         let ended = pump(&mut backend.wire, &mut self.wire, &mut answer).await;
         backend.status = answer.status.unwrap_or(backend.status);
-        backend.has_failed = answer.failed;
+        (backend.has_failed, backend.changed_rows) = (answer.failed, answer.changed_rows);
         if answer.failed && (backend.is_in_transaction() || !self.transaction.writes.is_empty()) {
             backend.read_status().await?;
         }

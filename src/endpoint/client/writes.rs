@@ -52,10 +52,10 @@ pub(super) struct Expected {
 }
 
 impl Client {
-    /// Whether the answer to a statement waits until the journal has what it commits.
+    /// Whether the answer to a statement waits until its rows are counted, and the journal has what it commits.
     pub(super) fn is_recorded(&self, asked: &Intent) -> bool {
         match asked {
-            Intent::Rows | Intent::Bulk(_) => self.looks_at_writes(),
+            Intent::Rows | Intent::Bulk(_) => true,
             Intent::Commit => !(self.transaction.writes.is_empty() && self.transaction.early_commits.is_empty()),
             _ => false,
         }
@@ -126,6 +126,28 @@ impl Client {
             && !self.backend.lock().await.autocommits()
             && self.handling(true, u64::MAX).await == Handling::Chunk;
         Ok(Some(Expected { write, text: inner, verdict, after: self.transaction.writes.len(), may_commit_early }))
+    }
+
+    /// Like [`Self::describe_write`], for a prepared statement. `bound` is its text with its `values`, where that is certain.
+    pub(super) async fn describe_prepared_write(
+        &mut self,
+        text: &str,
+        asked: &Intent,
+        values: &[u8],
+        bound: Option<&str>,
+    ) -> io::Result<Option<Expected>> {
+        let expected = self.describe_write(text, asked, values).await?;
+        let Some(bound) = bound else { return Ok(expected) };
+        Ok(expected.map(|mut expected| {
+            // The journal knows a statement that the engine has run by its text alone.
+            let of_text = digest(bound, self.dialect, &[]);
+            let verdict = self.shared.replay().verdict(&expected.write.database, &of_text);
+            if expected.verdict == Verdict::New && verdict != Verdict::New {
+                (expected.write.digest, expected.verdict) = (Some(of_text), verdict);
+            }
+            expected.write.sql = (!expected.write.tables.is_empty()).then(|| bound.to_owned());
+            Expected { text: bound.to_owned(), ..expected }
+        }))
     }
 
     /// The row change or CALL that a statement is, or that it executes.

@@ -14,7 +14,7 @@ use crate::cluster::{Connector, Session, quote_name};
 use crate::config::{Node, Settings};
 use crate::ddl::{Algorithm, Loss};
 use crate::endpoint::replay::{Answer, Verdict};
-use crate::endpoint::{Change, Endpoint, Repetition, Reply, Request, Throwaway, Write};
+use crate::endpoint::{Change, Endpoint, Repetition, Reply, Request, Throwaway, Weighing, Write};
 use crate::engine::planner;
 use crate::failure::Failure;
 use crate::migration::Text;
@@ -145,7 +145,12 @@ impl<'a> DryRun<'a> {
                 let _ = client.send(Ok(self.decide_skip_or_rerun(&repetition, endpoint)));
                 Ok(())
             }
+            Request::Weigh(Weighing::Stall(_, client)) => {
+                let _ = client.send(Reply::done());
+                Ok(())
+            }
             Request::Commits(..)
+            | Request::Weigh(_)
             | Request::Failed(..)
             | Request::Lock(..)
             | Request::Inspect(_)
@@ -349,7 +354,7 @@ fn forecast_caveats(missing: &[String], unseen: usize) -> Vec<String> {
         "The tool had every privilege, and the server was the one installed on this machine.".to_owned(),
     ];
     if unseen > 0 {
-        limits.push(format!("Row changes with bound values, and those of procedures, were not planned: {unseen}."));
+        limits.push(format!("Row changes of procedures, and those with values that no literal can stand for, were not planned: {unseen}."));
     }
     if !missing.is_empty() {
         limits.push(format!("These could not be copied: {}.", missing.join(", ")));

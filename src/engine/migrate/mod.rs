@@ -10,14 +10,17 @@
 //! # How each statement is handled
 //!
 //! - Reads, row changes, transactions, temporary tables and `LOAD DATA LOCAL` pass unchanged.
-//! - A change of over 50,000 rows becomes a backfill, unless the tool has begun a transaction. Then it runs whole, and stalls the
-//!   cluster at commit. A backfill sees the tool's user variables, and answers with the server's row count, insert id, number
-//!   of warnings and first warning. It is not used where a trigger asks for `USER()`.
+//! - A change of more rows or bytes than `apply` sends whole becomes a backfill, unless the tool has begun a transaction. Where
+//!   EXPLAIN leaves a doubt, it runs in the tool's session first, and is rolled back if its count is too high. Bound values are
+//!   written into its text. A backfill sees the tool's user variables, and answers with the server's row count, insert id, number
+//!   of warnings and first warning. It is not used where a trigger asks for `USER()`; `row_change.rs` has all such reasons.
+//! - All other rows are added up for each transaction. Before a commit over the limit, `stall.rs` says how long writes will wait,
+//!   and asks under `confirm_large_write_set`. A commit that the endpoint does not see coming is reported after it.
 //! - Under `autocommit = 0` such a backfill cannot be rolled back. `early_commit.rs` says so, and reports the rows that stay.
 //! - If a smaller one fails with 1213 and nothing came before it in its transaction, it is run as a backfill too; under
 //!   `autocommit = 0` only above 1,000 rows. Otherwise the tool gets the error. `endpoint/transaction.rs` decides all this.
-//! - Outside of a transaction, `EXECUTE` of a row change and `CALL` of a procedure that only changes rows are tried again after
-//!   1213, up to 20 times. Not a procedure that commits, sets user variables, or may change over 50,000 rows.
+//! - Outside of a transaction, any other row change and `CALL` of a procedure that only changes rows are tried again after 1213,
+//!   up to 20 times. Not what sets user variables, nor a procedure that commits or may change over 50,000 rows.
 //! - A new table, and additions to it while it has at most 100 rows, are sent in TOI as they are. They get no rehearsal and no
 //!   run of their own in `schema history`, and the nodes are compared once for each batch of them, which lasts up to 10 s.
 //! - TOI statements run in the tool's session. Rolls run under the account of `schema`, while the tool's sessions wait; their
@@ -56,6 +59,7 @@ mod refusal;
 mod resent;
 mod row_change;
 mod shortcut;
+mod stall;
 mod still_applied;
 mod throwaway;
 mod tool_session;
@@ -92,7 +96,7 @@ use crate::cluster::journal::{ENCLOSING_RUN_FIELD, NewRun, RunRow};
 use crate::cluster::{ClusterError, Connector};
 use crate::config::{Address, Node, Settings};
 use crate::endpoint::replay::{Answer, EarlyCommit, Stop};
-use crate::endpoint::{Endpoint, Reply, Request, Write};
+use crate::endpoint::{Endpoint, Reply, Request, Stall, Write};
 use crate::event::Event;
 use crate::failure::{ExitCode, Failure};
 use crate::plan::Plan;
@@ -135,6 +139,8 @@ pub struct Migration<'a> {
     warned: BTreeSet<String>,
     /// The early commits whose transactions the tool has not committed, so far.
     unsettled: Vec<EarlyCommit>,
+    /// How many stalls were announced, under this lease and those before it.
+    stalls_announced: usize,
 }
 
 /// The run that holds the lease: one tool command, or one burst of changes in a service.
@@ -155,6 +161,8 @@ struct Command {
     /// This run has discarded (`--forget`) or taken over the recorded progress of earlier attempts.
     changes_memory: bool,
     questions: usize,
+    /// The commits that were announced because they hold up the writes of the cluster.
+    stalls: Vec<Stall>,
     /// The session that sent the last change, and when it got its answer.
     last_change: (u32, Instant),
 }
@@ -241,6 +249,7 @@ impl<'a> Migration<'a> {
             halted,
             warned: BTreeSet::new(),
             unsettled: Vec::new(),
+            stalls_announced: 0,
         }
     }
 
@@ -317,6 +326,7 @@ impl<'a> Migration<'a> {
             known_writes,
             changes_memory,
             questions,
+            stalls: Vec::new(),
             last_change,
         });
         self.record_changed().await;
@@ -421,6 +431,7 @@ impl<'a> Migration<'a> {
                 change.answer(inspected.map_or_else(|failure| self.refuse(failure.into(), sink), |()| Reply::done()));
                 return None;
             }
+            Request::Weigh(request) => return self.weigh(request, endpoint, sink, signals).await,
             Request::Copy(..) | Request::MayCommitEarly(..) => return None,
         };
         if self.command.is_none()

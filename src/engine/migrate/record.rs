@@ -10,7 +10,7 @@ use super::still_applied::Left;
 use crate::cluster::journal::{Journal, RunRow};
 use crate::ddl::ast::Kind;
 use crate::endpoint::replay::{Completed, Doubt, EarlyCommit, Memory, Stop};
-use crate::endpoint::{Write, digest};
+use crate::endpoint::{Stall, Write, digest};
 use crate::failure::Failure;
 use crate::plan::Plan;
 use crate::run::RunState;
@@ -44,6 +44,9 @@ pub(super) struct Entry {
     /// The ids of early commits, of this attempt or an earlier one, that need no more care.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) settled: Vec<String>,
+    /// A commit that holds up the writes of the cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) stall: Option<Stall>,
     /// A schema change that is about to be sent without a run of its own. It has run, unless the next entry says otherwise.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) sends: Option<Plan>,

@@ -197,6 +197,14 @@ pub(super) fn unanswered_error(question: &Question, retry: String, sql: &str, da
     ClientError { kind: RefusalKind::NeedsConsent, ..ClientError::new(ER_REFUSED_AS_WRITTEN, failure) }
 }
 
+/// The error for a commit whose conditions nobody has accepted. `retry` is the command line that retries with `--accept`.
+pub(super) fn rolled_back_error(question: &Question, retry: String) -> ClientError {
+    let failure = Failure::refused("This transaction needs your answer, and was rolled back.");
+    let conditions = question.conditions.iter().map(|(code, text)| format!("{text} [{code}]"));
+    let failure = conditions.fold(failure, Failure::hint).next(retry);
+    ClientError { kind: RefusalKind::NeedsConsent, ..ClientError::new(ER_REFUSED_AS_WRITTEN, failure) }
+}
+
 /// The error for a statement that may have run already. It offers both `--accept` values; `next` retries with the likelier one.
 pub(super) fn in_doubt_error(
     why: &str,

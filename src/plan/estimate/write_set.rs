@@ -43,6 +43,11 @@ impl RowBytes {
         Self(self.0.max(bytes as f64))
     }
 
+    /// The bytes of so many rows.
+    pub(crate) fn bytes(self, rows: u64) -> u64 {
+        (self.0 * rows as f64) as u64
+    }
+
     /// How many of these rows run whole, where `short_rows` would.
     pub(crate) fn max_unchunked_rows(self, short_rows: u64) -> u64 {
         let bytes = MAX_UNCHUNKED_BYTES * short_rows as f64 / MAX_ROWS_PER_TRANSACTION as f64;

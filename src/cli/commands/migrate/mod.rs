@@ -248,7 +248,7 @@ async fn open_endpoint(
     throwaway: Option<Throwaway>,
 ) -> Result<Endpoint, Failure> {
     let address = args.listen.as_deref().unwrap_or("127.0.0.1:0");
-    let opened = Endpoint::open(address, node, &settings.tls, throwaway).await;
+    let opened = Endpoint::open(address, node, settings, throwaway).await;
     opened.map_err(|error| Failure::usage(format!("`{address}` cannot be listened on: {error}.")))
 }
 

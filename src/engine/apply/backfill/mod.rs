@@ -139,7 +139,7 @@ pub(crate) async fn run_unit(cx: &mut Context<'_>, statements: &[&PlannedStateme
     }
     let divisible = first.rows().filter(|rows| statements.len() == 1 && rows.parts.is_some());
     let commits_itself = statements.iter().filter_map(|one| one.rows()).any(RowWork::commits_itself);
-    let mut attempts = Attempts::default();
+    let mut attempts = Attempts { was_too_large: cx.request.was_too_large, ..Attempts::default() };
     let (mut open, count) = loop {
         let mut open = MigrationSession::take(cx).await?;
         let mark = marks.read(&mut open.session).await?;
@@ -206,6 +206,7 @@ pub(crate) async fn run_unit(cx: &mut Context<'_>, statements: &[&PlannedStateme
             values: open.values().await?,
             changed: count.changed,
             matched: count.matched,
+            chunks: count.chunks,
             warnings: count.warnings,
             first_warning: cx.request.first_warning.take(),
         });

@@ -149,6 +149,8 @@ pub(crate) struct ToolRequest {
     pub(crate) takes_errors: bool,
     /// The row change has committed chunks, which a second start must not repeat. This overrides `takes_errors`.
     pub(crate) is_half_way: bool,
+    /// The client's session has counted too many rows for one write set, so the row change is not tried whole again.
+    pub(crate) was_too_large: bool,
     /// The SET that copies the client's user variables into the run's session, which executes the client's DML.
     pub(crate) values: Option<String>,
     /// Receives the result of the row change, to be passed on to the client's session.
@@ -175,6 +177,8 @@ pub(crate) struct RowsLeft {
     pub(crate) changed: u64,
     /// The rows matched, including those that an UPDATE did not need to change.
     pub(crate) matched: u64,
+    /// 0 if it has run as one transaction.
+    pub(crate) chunks: u64,
     pub(crate) warnings: u64,
     pub(crate) first_warning: Option<Warning>,
 }

@@ -1,0 +1,140 @@
+//! Announces and journals a commit that holds up the writes of the cluster, and asks first where the policy wants that.
+//! It also reads for the endpoint what that needs to see such a commit coming.
+
+use std::time::Duration;
+
+use sha2::{Digest, Sha256};
+
+use super::question::Question;
+use super::record::Entry;
+use super::refusal::{self, ClientError};
+use super::{Ended, Migration};
+use crate::cluster::facts::{Tables, tables};
+use crate::cluster::{ClusterError, Connector, Session};
+use crate::config::Node;
+use crate::endpoint::{Endpoint, Reply, Stall, TableSize, Weighing};
+use crate::engine::Signals;
+use crate::engine::runtime::reporter::{Listener, report_without_run};
+use crate::event::Event;
+use crate::plan::{Amount, LARGE_WRITE_SET, RowBytes};
+use crate::sql::TableName;
+
+impl Migration<'_> {
+    /// Answers the endpoint. Returns `Some` if a refusal made a service release the lease.
+    pub(super) async fn weigh(
+        &mut self,
+        request: Weighing,
+        endpoint: &Endpoint,
+        sink: &mut dyn Listener,
+        signals: &mut Signals,
+    ) -> Option<Ended> {
+        match request {
+            Weighing::Size(table, client) => {
+                let _ = client.send(size_of(self.connector, endpoint.node(), &table).await);
+            }
+            Weighing::Rows(thread, client) => {
+                let _ = client.send(rows_changed_by(self.connector, endpoint.node(), thread).await);
+            }
+            Weighing::Stall(stall, client) => {
+                // A service needs the lease for its journal.
+                if self.command.is_none()
+                    && let Err(failure) = self.begin(Duration::ZERO, sink, signals).await
+                {
+                    tracing::info!("{failure}");
+                }
+                let Some(error) = self.objection_to(&stall, endpoint, sink, signals).await else {
+                    self.announce(stall, sink).await;
+                    let _ = client.send(Reply::done());
+                    return None;
+                };
+                let reply = self.refuse(error, sink);
+                self.record(Entry { refused: true, ..Entry::default() }).await;
+                let ended =
+                    if self.is_service() { Some(self.end_failed_burst(endpoint, sink, signals).await) } else { None };
+                let _ = client.send(reply);
+                return ended;
+            }
+        }
+        None
+    }
+
+    /// The refusal of a stall that needs consent, and has none.
+    async fn objection_to(
+        &mut self,
+        stall: &Stall,
+        endpoint: &Endpoint,
+        sink: &mut dyn Listener,
+        signals: &mut Signals,
+    ) -> Option<ClientError> {
+        let question = question(stall);
+        let is_given = self.terms.for_all().chain(self.terms.for_one(&question.id)).any(|it| it == LARGE_WRITE_SET);
+        let must_ask = self.settings.policy.confirm_large_write_set && !stall.is_past && !is_given;
+        if !must_ask || self.is_accepted(&question, sink, signals).await {
+            return None;
+        }
+        Some(refusal::rolled_back_error(&question, self.terms.next([&question], &endpoint.seen())))
+    }
+
+    /// Says and journals a stall, and keeps it for the command's summary.
+    pub(super) async fn announce(&mut self, stall: Stall, sink: &mut dyn Listener) {
+        // The log shows equal lines once, and each stall must stand in it.
+        self.stalls_announced += 1;
+        let text = match self.stalls_announced {
+            1 => stall.to_string(),
+            number => format!("{stall} This is stall {number} since the start."),
+        };
+        report_without_run(Event::Hint { node: None, text }, sink);
+        self.command.iter_mut().for_each(|command| command.stalls.push(stall.clone()));
+        self.record(Entry { stall: Some(stall), ..Entry::default() }).await;
+    }
+}
+
+/// The question about a stall. Its id is that of the main table: the statements and their values differ from start to start.
+pub(super) fn question(stall: &Stall) -> Question {
+    let table = stall.tables.first().map_or("", String::as_str);
+    let id = hex::encode(&Sha256::digest(table)[..4]);
+    Question { id, statement: "COMMIT".to_owned(), conditions: vec![(LARGE_WRITE_SET.to_owned(), stall.to_string())] }
+}
+
+/// The size of a table or a view; `None` if the node has none of that name.
+pub(super) async fn size_of(connector: &Connector, node: &Node, table: &TableName) -> Option<TableSize> {
+    const COLUMNS: &str = "SELECT LOWER(column_name), column_key FROM information_schema.columns \
+                           WHERE table_schema = ? AND table_name = ?";
+    let look = async |session: &mut Session| -> Result<_, ClusterError> {
+        let columns = session.query_with(COLUMNS, (&table.database, &table.table)).await?;
+        if columns.is_empty() {
+            return Ok(None);
+        }
+        let mut key = Vec::new();
+        for column in columns.iter() {
+            if column.get::<String>(1)? == "PRI" {
+                key.push(column.get(0)?);
+            }
+        }
+        let seen = tables(session, Tables::Named(std::slice::from_ref(table))).await?;
+        Ok(Some(seen.tables.values().next().map_or_else(TableSize::default, |facts| TableSize {
+            rows: Amount::of(facts).map(|amount| amount.rows as u64),
+            row: RowBytes::of([facts]),
+            key,
+            has_triggers: !facts.triggers.is_empty(),
+            has_children: !facts.referred_by.is_empty(),
+            ignores_rollback: facts.engine.as_deref() != Some("InnoDB"),
+        })))
+    };
+    connector.observe(node, look).await.unwrap_or_else(|error| {
+        tracing::warn!("The size of {table} could not be read: {error}");
+        Some(TableSize::default())
+    })
+}
+
+/// How many rows the open transaction of a session has changed, with those of triggers and foreign keys; 0 if that is unknown.
+async fn rows_changed_by(connector: &Connector, node: &Node, thread: u32) -> u64 {
+    let sql =
+        format!("SELECT trx_rows_modified FROM information_schema.innodb_trx WHERE trx_mysql_thread_id = {thread}");
+    let look = async |session: &mut Session| session.query(&sql).await?.scalar::<u64>();
+    let rows = connector.observe(node, look).await;
+    rows.inspect_err(|error| tracing::warn!("A transaction's rows could not be counted: {error}"))
+        .ok()
+        .flatten()
+        .unwrap_or(0)
+}
