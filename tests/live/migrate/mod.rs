@@ -7,6 +7,7 @@ mod other_session;
 mod outside;
 mod questions;
 mod restart;
+mod stalls;
 mod transactions;
 
 pub use frameworks::ALEMBIC;
@@ -27,6 +28,7 @@ pub fn tests() -> Vec<Test> {
     let mut tests = applications::tests();
     tests.extend([frameworks::tests(), outside::tests(), questions::tests(), restart::tests()].into_iter().flatten());
     tests.extend(other_session::tests());
+    tests.extend(stalls::tests());
     tests.extend(transactions::tests());
     tests.extend([
         test!(Full, a_session_keeps_what_it_has),

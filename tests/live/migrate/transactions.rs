@@ -1,6 +1,7 @@
 //! The tool's transactions are its own. The test is the tool here, and sends the statements that the frameworks send.
 
 use std::io::{BufRead, BufReader, Write};
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
 use galera_schema::sandbox::{Error, Node, Sandbox};
@@ -32,7 +33,7 @@ pub fn tests() -> Vec<Test> {
 }
 
 const DEADLOCK: u16 = 1213;
-const NEEDS_ANSWER: u16 = 1845;
+pub(super) const NEEDS_ANSWER: u16 = 1845;
 /// Enough rows for a statement on all of them to be chunked.
 const LARGE: u32 = 56_000;
 /// It is chunked because it examines all rows, and quick because it changes few.
@@ -40,16 +41,20 @@ const ADD_ONE: &str = "UPDATE t SET v = v + 1 WHERE id % 20 = 0";
 const STRANDED: &str = "2,800 rows stay changed";
 
 /// One start of `migrate`. Its command prints the endpoint's port, and exits with the code that it reads.
-struct Deploy {
+pub(super) struct Deploy {
     migrate: Child,
     login: OptsBuilder,
 }
 
 impl Deploy {
-    fn start(sandbox: &Sandbox, database: &str, options: &[&str]) -> Self {
+    pub(super) fn start(sandbox: &Sandbox, database: &str, options: &[&str]) -> Self {
+        Self::under(&config(sandbox, "1s"), sandbox, database, options)
+    }
+
+    pub(super) fn under(config: &Path, sandbox: &Sandbox, database: &str, options: &[&str]) -> Self {
         let mut command = Command::new("/bin/sh");
         command.args(["-c", "echo $MYSQL_TCP_PORT; read code; exit $code"]);
-        let mut migrate = through(&config(sandbox, "1s"), options, &command);
+        let mut migrate = through(config, options, &command);
         let mut migrate = migrate.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
         let mut port = String::new();
         BufReader::new(migrate.stdout.as_mut().unwrap()).read_line(&mut port).unwrap();
@@ -57,13 +62,13 @@ impl Deploy {
     }
 
     /// A session of the tool that has sent these statements.
-    async fn session(&self, statements: &[&str]) -> Conn {
+    pub(super) async fn session(&self, statements: &[&str]) -> Conn {
         let mut session = Conn::new(self.login.clone()).await.unwrap();
         send(&mut session, statements).await;
         session
     }
 
-    fn exit(mut self, code: i32) -> Ran {
+    pub(super) fn exit(mut self, code: i32) -> Ran {
         writeln!(self.migrate.stdin.take().unwrap(), "{code}").unwrap();
         self.migrate.wait_with_output().unwrap().into()
     }
@@ -73,13 +78,13 @@ fn login(sandbox: &Sandbox, database: &str, port: u16) -> OptsBuilder {
     OptsBuilder::from_opts(sandbox.nodes()[0].opts().unwrap()).tcp_port(port).db_name(Some(database))
 }
 
-async fn send(session: &mut Conn, statements: &[&str]) {
+pub(super) async fn send(session: &mut Conn, statements: &[&str]) {
     for sql in statements {
         session.query_drop(*sql).await.unwrap_or_else(|error| panic!("{sql}: {error}"));
     }
 }
 
-fn error_code(answer: mysql_async::Result<()>) -> Option<u16> {
+pub(super) fn error_code(answer: mysql_async::Result<()>) -> Option<u16> {
     match answer {
         Ok(()) => None,
         Err(mysql_async::Error::Server(error)) => Some(error.code),
@@ -88,7 +93,7 @@ fn error_code(answer: mysql_async::Result<()>) -> Option<u16> {
 }
 
 /// Makes `t` with so many rows in which `v` is 0, and the empty table `u`.
-async fn tables(sandbox: &Sandbox, name: &str, rows: u32) -> Result<(), Error> {
+pub(super) async fn tables(sandbox: &Sandbox, name: &str, rows: u32) -> Result<(), Error> {
     database(sandbox, name).await;
     let sql = format!(
         "CREATE TABLE t (id INT PRIMARY KEY, v INT, code CHAR(2)); CREATE TABLE u LIKE t;
@@ -392,8 +397,8 @@ async fn the_warnings_of_chunks_reach_the_tool() -> Result<(), Error> {
         assert!(level == "Warning" && code == 1265 && message.contains("column 'code'"), "{sql}: {message}");
         send(&mut tool, &["COMMIT"]).await;
     }
-    // The engine runs this one whole.
-    let tool = deploy.session(&["UPDATE IGNORE t SET v = 'hunter2' + 1 ORDER BY code LIMIT 2"]).await;
+    // The warning quotes a value, which the log must not.
+    let tool = deploy.session(&["UPDATE IGNORE t SET v = 'hunter2' + 1 WHERE id % 20 = 1"]).await;
     assert!(tool.get_warnings() > 0);
     let ended = deploy.exit(0).expect_code(0);
     assert_says(&ended, &["gave 2,800 warning(s). The first: Data truncated for column 'code'", "value: .. (1292)"]);
