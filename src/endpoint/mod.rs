@@ -39,6 +39,7 @@ pub(crate) use write_set::{Stall, WriteSet};
 use crate::config::{Node, Settings};
 use crate::migration::repair_step;
 use crate::plan::Policy;
+use crate::plan::past::SentKind;
 use crate::sql::{Dialect, TableName, for_digest, tokens};
 use crate::wire::{Encryption, PasswordProof, TlsOffer, Wire};
 
@@ -70,6 +71,53 @@ pub enum Request {
     Copy(Vec<String>, Waiting),
     /// A client's transaction is held against `max_stall`.
     Weigh(Weighing),
+    /// A client reads or changes rows.
+    Announce(Announcement, Turn),
+}
+
+/// What the engine must know to keep the sources of a client's statements.
+pub enum Announcement {
+    /// A query or a row change is about to run. The answer may refuse it, or hand it back to run whole.
+    Statement(Announced),
+    /// Something is about to run whose effect on the rows is unknown.
+    Unreadable,
+    /// The row changes with these digests are about to commit.
+    Commit(Vec<String>),
+    Committed(Vec<Committed>),
+}
+
+pub struct Announced {
+    /// A query has no values here.
+    pub sql: String,
+    pub digest: String,
+    pub(crate) kind: SentKind,
+    pub database: Option<String>,
+    /// The text is exact, and means the same in another session with the same settings.
+    pub may_replay: bool,
+    pub dialect: Dialect,
+    /// The client's session, which does nothing else until it has its answer.
+    pub backend: Arc<tokio::sync::Mutex<BackendConnection>>,
+}
+
+/// An announced row change whose transaction has committed.
+#[derive(Clone, Debug)]
+pub struct Committed {
+    pub digest: String,
+    /// No ROLLBACK TO or error can have undone it.
+    pub is_sure: bool,
+}
+
+/// A client that waits for its turn only briefly, but then for the answer however long that takes.
+pub struct Turn {
+    begun: oneshot::Sender<()>,
+    answer: oneshot::Sender<Reply>,
+}
+
+impl Turn {
+    /// Where the answer goes. `None` if the client has gone on without it.
+    pub(crate) fn begin(self) -> Option<oneshot::Sender<Reply>> {
+        self.begun.send(()).ok().map(|()| self.answer)
+    }
 }
 
 /// What the endpoint asks about the size of a transaction.
@@ -153,6 +201,8 @@ pub struct Change {
     pub writes: Vec<Write>,
     /// The early commits of that transaction, which the change settles.
     pub settles: Vec<EarlyCommit>,
+    /// The announced row changes of that transaction.
+    pub commits: Vec<Committed>,
     /// The session is not in autocommit mode, so the client expects that it can roll a row change back.
     pub expects_rollback: bool,
     /// The row change was rolled back, because it had changed too many rows for one write set.

@@ -114,8 +114,9 @@ impl Client {
 
     /// Whether a statement begins by committing rows. A schema change does too, and is held where it goes to the engine.
     pub(super) fn commits_rows(&self, text: &str, asked: &Intent) -> bool {
+        let has_rows = self.transaction.write_set.rows() > 0 || !self.transaction.uncounted_time.is_zero();
         match asked {
-            _ if self.transaction.write_set.rows() == 0 && self.transaction.uncounted_time.is_zero() => false,
+            _ if !has_rows && !self.has_announced_rows() => false,
             Intent::Commit | Intent::Begin | Intent::Lock => true,
             Intent::Unlock => self.locks.is_some(),
             Intent::Set => turns_autocommit_on(text, self.dialect),
@@ -126,6 +127,7 @@ impl Client {
     /// Has a stall announced that the commit of the open transaction causes. Returns the client's error if a person has not
     /// accepted it; the transaction is rolled back then.
     pub(super) async fn objection_to_commit(&mut self, number: &mut u8) -> io::Result<Option<Reply>> {
+        self.announce_commit().await;
         self.count_hidden_rows().await;
         let Some(stall) = self.transaction.take_stall(self.shared.policy.max_stall) else { return Ok(None) };
         if !self.shared.policy.confirm_large_write_set {

@@ -1,5 +1,6 @@
 //! One client, from its login to its end.
 
+mod announce;
 mod commit;
 mod early_commits;
 mod pump;
@@ -14,6 +15,7 @@ use std::time::Duration;
 use tokio::sync::{Mutex, oneshot};
 use tokio::time::{Instant, sleep, sleep_until};
 
+use announce::Announcements;
 use pump::pump;
 use row_change::Sent;
 use session_bound::Freed;
@@ -76,6 +78,7 @@ struct Client {
     prepared: Prepared,
     transaction: Transaction,
     writes: Writes,
+    announcements: Announcements,
     /// The default database, empty without one. `None` after a statement that may have changed it.
     database: Option<String>,
     /// A statement has run that may have created a temporary table.
@@ -128,6 +131,7 @@ pub(super) async fn serve(wire: Wire, shared: EndpointState) -> io::Result<()> {
         prepared: Prepared::default(),
         transaction: Transaction::default(),
         writes: Writes::default(),
+        announcements: Announcements::default(),
         database: Some(database),
         may_have_temporary_tables: !column(2).is_empty(),
         locks: None,
@@ -258,6 +262,7 @@ impl Client {
         self.may_have_temporary_tables |= matches!(asked, Intent::Call | Intent::Temporary);
         match asked {
             Intent::Use => self.database = None,
+            Intent::PartialRollback => self.announcements.cast_doubt(),
             Intent::Lock => self.locks = Some(text.to_owned()),
             Intent::Unlock | Intent::Begin => self.locks = None,
             _ => {}
@@ -323,7 +328,10 @@ impl Client {
             && parts.iter().all(|(part, asked)| plain(asked) && !may_hold_ddl(part.text, asked, self.dialect));
         // If several statements may not be sent at once, the node reports that itself.
         if passes || (parts.len() > 1 && !several) {
-            parts.iter().for_each(|(part, asked)| self.track_session_effects(part.text, asked));
+            for (part, asked) in &parts {
+                self.announce_query(part.text, asked).await;
+                self.track_session_effects(part.text, asked);
+            }
             return self.relay_statement(message).await;
         }
         if has_file {
@@ -365,6 +373,7 @@ impl Client {
             return self.wire.send(&reply.renumbered_packets(&mut message.next_number())).await;
         }
         self.journal_commit_intent(expected.as_ref(), asked).await;
+        self.announce_unreadable().await;
         self.track_session_effects(text, asked);
         let (change, began) = (self.weigh(Shape::of(text, self.dialect), None, 0).await?, Instant::now());
         self.relay_command(message, Kind::Results).await?;
@@ -388,6 +397,7 @@ impl Client {
         let command = [&[command::QUERY][..], replaced.as_ref().map_or(part.bytes, String::as_bytes)].concat();
         let may_repeat = self.handling(part.is_utf8(), 0).await == Handling::Repeat;
         if may_repeat && asked == Intent::Call && replaced.is_none() {
+            self.announce_unreadable().await;
             let reply = self.run_change(part.text, true, number).await?;
             self.track_session_effects(part.text, &asked);
             return Ok(reply);
@@ -417,6 +427,7 @@ impl Client {
                 .run_row_change(Sent { text, asked: &runs, shape, home, is_utf8, command: &command }, number)
                 .await;
         }
+        self.announce_query(text, &runs).await;
         if asked == Intent::Lock {
             self.fence_before_lock(part.text).await?;
         }
@@ -462,6 +473,7 @@ impl Client {
             of_rows: true,
             writes: Vec::new(),
             settles: Vec::new(),
+            commits: Vec::new(),
             expects_rollback: true,
             was_too_large: false,
             sql,
@@ -606,6 +618,7 @@ impl Client {
             of_rows,
             writes,
             settles: if of_rows { Vec::new() } else { self.transaction.early_commits.clone() },
+            commits: if of_rows { Vec::new() } else { self.announcements.take_for_schema_change() },
             expects_rollback: !self.backend.lock().await.status().autocommit,
             was_too_large,
             sql,
@@ -736,6 +749,7 @@ impl Client {
             return self.wire.send(&reply.renumbered_packets(&mut number)).await;
         }
         if !found.may_change_rows() {
+            self.announce_query(&text, &found).await;
             self.track_session_effects(&text, &found);
             return self.relay_statement(message).await;
         }
@@ -773,6 +787,7 @@ impl Client {
     /// Reports what a statement has ended: the client's table locks, or its transaction.
     async fn after_statement(&mut self, has_failed: bool) {
         self.lower_fence().await;
+        self.announcements.follow(has_failed);
         let status = self.backend.lock().await.status();
         if let Some(end) = self.transaction.follow(status, has_failed) {
             self.end_transaction(end).await;
@@ -798,6 +813,7 @@ impl Client {
             self.end_early_commits(ended.early_commits, end),
             self.report_past_stall(stall),
         );
+        self.announce_end(end).await;
     }
 
     /// Relays a statement whose answer is not read here.

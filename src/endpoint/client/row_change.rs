@@ -16,7 +16,7 @@ use crate::endpoint::classify::Intent;
 use crate::endpoint::response::{AUTOCOMMIT, IN_TRANSACTION, Kind};
 use crate::endpoint::retry::{BACKOFF, TRIES};
 use crate::endpoint::shape::{Extent, Shape};
-use crate::endpoint::transaction::{Handling, RowChange, Rows};
+use crate::endpoint::transaction::{End, Handling, RowChange, Rows};
 use crate::plan::{RowBytes, max_unchunked_rows};
 use crate::retry::retry;
 
@@ -65,8 +65,12 @@ impl Client {
     pub(super) async fn run_row_change(&mut self, sent: Sent<'_>, number: &mut u8) -> io::Result<Reply> {
         self.backend.lock().await.row_count = None;
         let change = self.weigh(sent.shape.clone(), sent.home, sent.command.len()).await?;
-        let mut why_whole = None;
+        let mut why_whole = match self.announce_row_change(sent.text, sent.asked, sent.home).await? {
+            Some(refusal) if refusal.error.is_some() => return Ok(refusal),
+            answer => answer.and_then(|answer| Some(answer.handed_back?.why)),
+        };
         if let Intent::Bulk(tables) = sent.asked
+            && why_whole.is_none()
             && !change.is_temporary
             && self.handling(sent.is_utf8, u64::MAX).await == Handling::Chunk
         {
@@ -155,7 +159,11 @@ impl Client {
 
     /// Hands a statement to the engine, which hands it back if it cannot run in chunks.
     async fn run_as_backfill(&mut self, text: &str, number: &mut u8) -> io::Result<Outcome> {
+        self.announce_commit().await;
         let mut reply = self.run_change(text, true, number).await?;
+        if reply.has_run_record && reply.error.is_none() {
+            self.announce_end(End::Committed).await;
+        }
         if !reply.has_lost_conflict() {
             self.hold_early_commits(reply.early_commit.take().map(|early| *early)).await?;
             reply.add_status(self.backend.lock().await.state());

@@ -2,16 +2,18 @@
 
 use std::time::Duration;
 
+use super::care::sent_schema_change;
 use super::question::{Question, statement_id};
 use super::record::Entry;
 use super::refusal::{self, ClientError, ErrorSource, RefusalKind};
 use super::resent::Resent;
 use super::shortcut::Shortcut;
+use super::sources::Care;
 use super::tool_session::{ClientAccount, ToolSession, broken_session_failure, optimize_table_reply};
 use super::{Migration, unreplicated_names, without_run};
 use crate::ddl::ast::Kind;
 use crate::endpoint::replay::{Answer, Stop, Verdict};
-use crate::endpoint::{Change, Endpoint, Reply};
+use crate::endpoint::{Change, Committed, Endpoint, Reply};
 use crate::engine::Signals;
 use crate::engine::apply::apply_for;
 use crate::engine::apply::context::tool_request::{ClientSession, ToolRequest};
@@ -25,7 +27,8 @@ use crate::migration::Text;
 use crate::ordering::CLUSTER_HANG;
 use crate::plan::check::Finding;
 use crate::plan::{
-    LOCK_RELEASED, Method, NO_BALANCER, NewTables, Override, Plan, PlannedStatement, ROWS_UNCHECKED, WRITE_STALL,
+    LOCK_RELEASED, LateWatch, Method, NO_BALANCER, NewTables, Override, Plan, PlannedStatement, ROWS_UNCHECKED,
+    WRITE_STALL,
 };
 use crate::reason_code::ReasonCode;
 use crate::report::warnings;
@@ -84,6 +87,7 @@ impl Migration<'_> {
             Err(refused) => return Ok(refused),
         };
         self.record_writes(change.writes.clone(), endpoint).await;
+        self.sources.committed(&change.commits).await;
         self.settle(&change.settles).await;
         if let Some(command) = &mut self.command {
             command.databases.insert(session.default_database().to_owned());
@@ -93,21 +97,63 @@ impl Migration<'_> {
         if let Verdict::Done(_) = resent.verdict {
             return Ok(skip_completed_statement(&resent, sink));
         }
-        // A statement that an earlier attempt has run needs a full plan: if the server would now refuse it, it is skipped.
-        let shortcut = if resent.verdict == Verdict::New {
-            self.take_shortcut(change, &session, endpoint, sink).await?
-        } else {
-            None
-        };
-        if let Some(reply) = shortcut {
-            return Ok(self.note_schema_change(reply, &resent, false, change, &session));
+        let (id, sent) = (statement_id(home, sql, change.dialect), sent_schema_change(change, &session));
+        let mut care = self.examine(sent.clone(), change.dialect).await?;
+        loop {
+            let may_be_overtaken =
+                care.may_be_overtaken() && self.terms.question_on(&id, sql, &care).conditions.is_empty();
+            let ran = self.plan_and_run((change, &session), &resent, care, endpoint, sink, signals).await;
+            let values_differ = match &ran {
+                Ok(reply) if reply.error.is_none() => {
+                    self.sources.committed(&[Committed { digest: sent.digest, is_sure: true }]).await;
+                    return ran;
+                }
+                Err(error) if error.kind == RefusalKind::ValuesDiffer => Some(error.failure.message.clone()),
+                _ if may_be_overtaken && self.halted.is_none() => None,
+                _ => return ran,
+            };
+            if let Some(found) = &values_differ {
+                self.ask_to_keep_values(Question::about(&id, sql), found, sink, signals).await?;
+            }
+            // A write that came after the first look may have stopped the run. The user is then asked, as if it had come earlier.
+            care = self.examine(sent.clone(), change.dialect).await?;
+            if values_differ.is_none() && self.terms.question_on(&id, sql, &care).conditions.is_empty() {
+                return ran;
+            }
         }
-        let (id, mut in_doubt) = (statement_id(home, sql, change.dialect), resent.doubtful_repetition());
+    }
+
+    async fn plan_and_run(
+        &mut self,
+        (change, session): (&Change, &ToolSession),
+        resent: &Resent<'_>,
+        care: Care,
+        endpoint: &Endpoint,
+        sink: &mut dyn Listener,
+        signals: &mut Signals,
+    ) -> Result<Reply, ClientError> {
+        let sql = change.sql.as_str();
+        let (id, mut in_doubt) =
+            (statement_id(session.default_database(), sql, change.dialect), resent.doubtful_repetition());
+        // A statement that an earlier attempt has run needs a full plan: if the server would now refuse it, it is skipped.
+        if resent.verdict == Verdict::New
+            && care.needs_nothing()
+            && let Some(reply) = self.take_shortcut(change, session, endpoint, sink).await?
+        {
+            self.note_care(care, change.dialect).await?;
+            return Ok(self.note_schema_change(reply, resent, false, change, session));
+        }
+        // The server adds a key that some rows break only if it does not look at them.
+        let mut text = sql.to_owned();
+        if care.meets_orphans() {
+            self.ask_about((sql, session.database.as_deref()), &id, &care, endpoint, sink, signals).await?;
+            text = format!("SET STATEMENT foreign_key_checks = 0 FOR {sql}");
+        }
         let Planned { plan, findings, profile, .. } = loop {
-            let planned = self.plan(endpoint, &session, sql, &id).await?;
+            let planned = self.plan_with(endpoint, session, (&text, &id), &care.watches).await?;
             if let Some(rejected) = refusal::rejected_by_server(&planned.plan) {
                 if resent.verdict != Verdict::New {
-                    return Ok(skip_completed_statement(&resent, sink));
+                    return Ok(skip_completed_statement(resent, sink));
                 }
                 match refusal::server_error_source(sql, change.dialect, rejected) {
                     Some(ErrorSource::Server(text)) => {
@@ -126,7 +172,7 @@ impl Migration<'_> {
                 in_doubt.take().filter(|_| !planned.plan.passes.is_empty() || planned.plan.refused().next().is_some())
             {
                 match self.decide_skip_or_rerun(&repetition, endpoint, sink, signals).await? {
-                    Answer::PassOver => return Ok(skip_completed_statement(&resent, sink)),
+                    Answer::PassOver => return Ok(skip_completed_statement(resent, sink)),
                     // The cluster may have changed while the person thought.
                     Answer::RunAgain => continue,
                 }
@@ -137,6 +183,7 @@ impl Migration<'_> {
                 question.ok_or_else(|| refusal::refused_plan_error(&shown, sql, session.database.as_deref()))?;
             self.locks.check().await;
             self.add_own_conditions(&mut question, &shown, change.backend.lock().await.thread());
+            self.terms.add_conditions(&mut question, &care);
             if question.conditions.is_empty() {
                 break planned;
             }
@@ -155,6 +202,7 @@ impl Migration<'_> {
             return Err(failure.into());
         }
         self.warn(&plan, &findings, sink);
+        self.note_care(care, change.dialect).await?;
         let changes_nothing = plan.passes.is_empty();
         let (version, home) = (plan.server_version.clone(), &self.settings.journal.database);
         self.shortcut
@@ -167,9 +215,10 @@ impl Migration<'_> {
             let request = speller::Request { sql, source, is_own: false };
             self.send_without_run(request, &plan, change, endpoint).await?
         } else {
-            self.run(plan, change, endpoint, ToolRequest::default(), sink, signals).await?
+            let request = ToolRequest { fingerprints: self.sources.fingerprints.clone(), ..ToolRequest::default() };
+            self.run(plan, change, endpoint, request, sink, signals).await?
         };
-        Ok(self.note_schema_change(reply, &resent, changes_nothing, change, &session))
+        Ok(self.note_schema_change(reply, resent, changes_nothing, change, session))
     }
 
     /// Reports the warnings of a plan, because nobody sees the plan itself.
@@ -243,11 +292,27 @@ impl Migration<'_> {
         sql: &str,
         id: &str,
     ) -> Result<Planned, Failure> {
+        self.plan_with(endpoint, session, (sql, id), &[]).await
+    }
+
+    /// The same for a statement before which the tool's earlier ones need watches.
+    async fn plan_with(
+        &mut self,
+        endpoint: &Endpoint,
+        session: &ToolSession,
+        (sql, id): (&str, &str),
+        watches: &[LateWatch],
+    ) -> Result<Planned, Failure> {
         let accepted = self.terms.for_all().chain(self.terms.for_one(id)).map(ToOwned::to_owned).collect();
         let texts = vec![Text::new("statement", session.script(sql))];
         let aside = self.own_sessions(endpoint).await;
-        let request =
-            Request { accepted, aside, wanted: self.terms.wanted, ..Request::new(texts, session.database.clone()) };
+        let request = Request {
+            accepted,
+            aside,
+            wanted: self.terms.wanted,
+            late_watches: watches.to_vec(),
+            ..Request::new(texts, session.database.clone())
+        };
         self.connector.keep_sessions();
         if let Some(carried) = self.carried.take() {
             // Do not accept unchecked rows in the quick plan: slow row checks are left to the full plan.

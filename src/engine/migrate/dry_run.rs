@@ -151,6 +151,7 @@ impl<'a> DryRun<'a> {
             }
             Request::Commits(..)
             | Request::Weigh(_)
+            | Request::Announce(..)
             | Request::Failed(..)
             | Request::Lock(..)
             | Request::Inspect(_)

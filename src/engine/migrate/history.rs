@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::record::{Header, Start, Summary, cast_doubt, default_database};
+use super::sources::Ledger;
 use super::still_applied::{are_still_applied, tables_created_after};
 use crate::cluster::Connector;
 use crate::cluster::journal::Journal;
@@ -36,6 +37,8 @@ pub(super) struct History {
     pub(super) changed: Vec<String>,
     /// The early commits that unfinished commands have left unsettled, whatever their command lines.
     pub(super) stranded: Vec<EarlyCommit>,
+    /// The ledger of sources of the last attempt with the same command line that has one.
+    pub(super) ledger: Option<Ledger>,
 }
 
 impl History {
@@ -53,7 +56,7 @@ impl History {
             Unfinished::default()
         };
         journal.close().await;
-        let mut history = Self { stranded: found.stranded(), ..Self::default() };
+        let mut history = Self { stranded: found.stranded(), ledger: found.ledger(own), ..Self::default() };
         for ((database, command), places) in found.open {
             let starts: Vec<&Start> = places.iter().rev().map(|place| &found.starts[*place]).collect();
             let Some(last) = starts.last() else { continue };
@@ -110,6 +113,12 @@ struct Unfinished {
 }
 
 impl Unfinished {
+    fn ledger(&self, own: &CommandLine) -> Option<Ledger> {
+        let of_command = self.open.iter().filter(|((_, command), _)| *command == own.digest);
+        let places = BTreeSet::from_iter(of_command.flat_map(|(_, places)| places));
+        places.into_iter().find_map(|place| self.starts[*place].ledger())
+    }
+
     fn stranded(&self) -> Vec<EarlyCommit> {
         let mut by_id = BTreeMap::new();
         for ((database, _), places) in &self.open {

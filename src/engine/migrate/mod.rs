@@ -46,6 +46,7 @@
 
 mod answer;
 mod bypass;
+mod care;
 mod change;
 mod doubt;
 mod dry_run;
@@ -59,6 +60,7 @@ mod refusal;
 mod resent;
 mod row_change;
 mod shortcut;
+mod sources;
 mod stall;
 mod still_applied;
 mod throwaway;
@@ -83,6 +85,7 @@ pub use question::{Question, Terms};
 use record::{Entry, Header, Summary, default_database};
 use refusal::{ClientError, RefusalKind};
 use shortcut::Shortcut;
+use sources::Sources;
 pub(crate) use unreplicated::unreplicated_names;
 
 use super::planner::Carried;
@@ -141,6 +144,9 @@ pub struct Migration<'a> {
     unsettled: Vec<EarlyCommit>,
     /// How many stalls were announced, under this lease and those before it.
     stalls_announced: usize,
+    sources: Sources<'a>,
+    /// The journal may hold fingerprints that an earlier start has left.
+    has_stored_fingerprints: bool,
 }
 
 /// The run that holds the lease: one tool command, or one burst of changes in a service.
@@ -231,6 +237,7 @@ impl<'a> Migration<'a> {
     ) -> Self {
         let (command, earlier, changed, forgotten, locks, carried, shortcut, unverified, refusal, halted) =
             Default::default();
+        let terms_forget = terms.forgets;
         Self {
             connector,
             settings,
@@ -250,6 +257,8 @@ impl<'a> Migration<'a> {
             warned: BTreeSet::new(),
             unsettled: Vec::new(),
             stalls_announced: 0,
+            sources: Sources::new(connector, false),
+            has_stored_fingerprints: terms_forget,
         }
     }
 
@@ -344,6 +353,7 @@ impl<'a> Migration<'a> {
 
     /// Tells the endpoint which statements earlier commands have completed, so that it can skip them.
     pub async fn recall(&mut self, endpoint: &Endpoint) -> Result<(), Failure> {
+        self.sources.begin(&endpoint.node().name, None);
         if self.terms.forgets {
             return Ok(());
         }
@@ -351,6 +361,13 @@ impl<'a> Migration<'a> {
         let history = History::read(self.connector, self.settings, &self.identity(), run).await?;
         endpoint.replay().load(history.memories);
         endpoint.replay().stranded = history.stranded;
+        if history.ledger.is_some() {
+            self.sources.begin(&endpoint.node().name, history.ledger);
+            self.load_fingerprints().await?;
+        }
+        if !history.changed.is_empty() {
+            self.sources.forbid_replays();
+        }
         (self.earlier, self.changed) = (history.plans, history.changed);
         self.record_changed().await;
         Ok(())
@@ -432,6 +449,9 @@ impl<'a> Migration<'a> {
                 return None;
             }
             Request::Weigh(request) => return self.weigh(request, endpoint, sink, signals).await,
+            Request::Announce(announcement, turn) => {
+                return Box::pin(self.hear((announcement, turn), endpoint, sink, signals)).await;
+            }
             Request::Copy(..) | Request::MayCommitEarly(..) => return None,
         };
         if self.command.is_none()
@@ -526,6 +546,8 @@ impl<'a> Migration<'a> {
         if ended.refusal.is_some() {
             ended.notes = self.restore_keys(endpoint, sink, signals).await;
         }
+        self.save_sources().await;
+        self.store_fingerprints(exit_code != 0).await;
         let is_service = self.is_service();
         let (skipped, progressed) = {
             let mut replay = endpoint.replay();
@@ -554,6 +576,7 @@ impl<'a> Migration<'a> {
             true => self.earlier.extend(command.plans.iter().cloned()),
             false => self.earlier.clear(),
         }
+        self.sources.end_run(summary.goes_on);
         let problems = last_look(self.connector, self.connector.nodes(), &sink.recorder()).await.problems;
         ended.notes.extend(problems.clone());
         ended.notes.extend(self.end(exit_code, summary, problems).await);
@@ -600,6 +623,7 @@ impl<'a> Migration<'a> {
 
     /// Journals the row changes that the tool has committed, so that a restart knows of them.
     async fn record_writes(&mut self, mut writes: Vec<Write>, endpoint: &Endpoint) {
+        self.sources.note_writes(&writes);
         for write in &mut writes {
             let mut replay = endpoint.replay();
             write.was_queried = !write.tables.is_empty() && replay.is_progress_note(write);

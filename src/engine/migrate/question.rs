@@ -2,10 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::sources::Care;
 use crate::endpoint::{Seen, digest};
 use crate::ordering::CLUSTER_HANG;
 use crate::plan::{
-    DATA_LOSS, Override, PURGE_STOPS, Plan, PlannedStatement, ROLL_UNSAFE, Strategy, TRIGGER_FAILS, WRITE_STALL,
+    COPIED_MEANWHILE, DATA_LOSS, FOREIGN_KEY_GAP, KEEP_CLIENT_VALUES, Override, PURGE_STOPS, Plan, PlannedStatement,
+    ROLL_UNSAFE, Strategy, TRIGGER_FAILS, WRITE_STALL,
 };
 use crate::reason_code::ReasonCode;
 use crate::report::run::one_line;
@@ -32,6 +34,27 @@ impl Terms {
     /// The codes that were given for this statement alone.
     pub(super) fn for_one<'a>(&'a self, id: &'a str) -> impl Iterator<Item = &'a str> {
         self.accepted.iter().filter_map(move |answer| answer.strip_suffix(id)?.strip_suffix('@'))
+    }
+
+    /// Whether the code holds for the statement with this id.
+    pub(super) fn accepts(&self, code: &str, id: &str) -> bool {
+        self.for_all().chain(self.for_one(id)).any(|accepted| accepted == code)
+    }
+
+    /// The question that the care for a statement raises by itself.
+    pub(super) fn question_on(&self, id: &str, sql: &str, care: &Care) -> Question {
+        let mut question = Question::about(id, sql);
+        self.add_conditions(&mut question, care);
+        question
+    }
+
+    /// Adds to a question those conditions of its statement's care that are not accepted.
+    pub(super) fn add_conditions(&self, question: &mut Question, care: &Care) {
+        for (code, text) in &care.conditions {
+            if !self.accepts(code, &question.id) {
+                question.add(code, text.clone());
+            }
+        }
     }
 
     /// The command that starts the tool again, with these questions answered.
@@ -68,6 +91,11 @@ pub struct Question {
 }
 
 impl Question {
+    /// A question without conditions yet.
+    pub(super) fn about(id: &str, sql: &str) -> Self {
+        Self { id: id.to_owned(), statement: one_line(&without_secrets(sql)), conditions: Vec::new() }
+    }
+
     /// Builds the question for the planned statements that implement `sql`. It has no conditions if no consent is needed. `None`
     /// if one of them is refused whatever is accepted.
     pub(super) fn of<'a>(
@@ -76,8 +104,7 @@ impl Question {
         plan: &Plan,
         statements: impl IntoIterator<Item = &'a PlannedStatement>,
     ) -> Option<Self> {
-        let mut question =
-            Self { id: id.to_owned(), statement: one_line(&without_secrets(sql)), conditions: Vec::new() };
+        let mut question = Self::about(id, sql);
         for statement in statements {
             for loss in statement.destroys.iter().filter(|_| !plan.accepts(DATA_LOSS)) {
                 question.add(DATA_LOSS, loss.to_string());
@@ -112,11 +139,13 @@ impl Question {
         }
     }
 
-    /// Whether a yes can cause an outage. No next command gives such an answer.
+    /// Whether a yes can cause an outage, or lose what clients have written. No next command gives such an answer.
     pub(crate) fn risks_outage(&self) -> bool {
-        self.conditions.iter().any(|(code, _)| {
-            [TRIGGER_FAILS, CLUSTER_HANG, PURGE_STOPS, ROLL_UNSAFE, WRITE_STALL].contains(&code.as_str())
-        })
+        const OF_OUTAGES: [&str; 5] = [TRIGGER_FAILS, CLUSTER_HANG, PURGE_STOPS, ROLL_UNSAFE, WRITE_STALL];
+        const OF_WRITES: [&str; 3] = [COPIED_MEANWHILE, FOREIGN_KEY_GAP, KEEP_CLIENT_VALUES];
+        self.conditions
+            .iter()
+            .any(|(code, _)| OF_OUTAGES.contains(&code.as_str()) || OF_WRITES.contains(&code.as_str()))
     }
 
     /// The next command while the question waits.

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use super::sources::Ledger;
 use super::still_applied::Left;
 use crate::cluster::journal::{Journal, RunRow};
 use crate::ddl::ast::Kind;
@@ -50,6 +51,9 @@ pub(super) struct Entry {
     /// A schema change that is about to be sent without a run of its own. It has run, unless the next entry says otherwise.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) sends: Option<Plan>,
+    /// What the tool has sent and read since the last such entry, for the protection of its sources.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) sources: Option<Ledger>,
     /// The schema change of the entry before this one has failed, or was not sent.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(super) not_sent: bool,
@@ -122,6 +126,9 @@ impl Start {
         let mut plans: Vec<Plan> = done.filter_map(|run| Plan::deserialize(&run.plan).ok()).collect();
         let mut entries: Vec<Entry> =
             entries.into_iter().filter_map(|(_, body)| serde_json::from_value(body).ok()).collect();
+        // The ledger's entries say nothing on the statement before them, so they go to the front.
+        entries.sort_by_key(|entry| entry.sources.is_none());
+        entries.iter_mut().filter(|entry| entry.sources.is_some()).for_each(|entry| entry.done = 0);
         let mut ends_unconfirmed = false;
         for at in 0..entries.len() {
             let (place, is_sent) =
@@ -145,6 +152,15 @@ impl Start {
 
     pub(super) fn early_commits(&self) -> impl Iterator<Item = &EarlyCommit> {
         self.entries.iter().flat_map(|entry| &entry.early_commit)
+    }
+
+    /// The ledger of sources that this attempt has left, if it has one.
+    pub(super) fn ledger(&self) -> Option<Ledger> {
+        let of_plan = |plan: &Plan| Some(digest(plan.sent.as_ref()?, plan.dialect(), &[]));
+        let written = self.entries.iter().flat_map(|entry| entry.writes.iter().flatten());
+        let written = written.filter(|write| write.doubt.is_none()).filter_map(|write| write.digest.clone());
+        let completed = self.confirmed_plans().iter().filter_map(of_plan).chain(written).collect();
+        Ledger::inherited(self.entries.iter().flat_map(|entry| &entry.sources), &completed)
     }
 
     pub(super) fn databases(&self) -> BTreeSet<String> {

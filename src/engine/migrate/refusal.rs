@@ -7,7 +7,7 @@ use crate::endpoint::Reply;
 use crate::failure::{ExitCode, Failure};
 use crate::plan::{Plan, PlannedStatement};
 use crate::reason_code::ReasonCode;
-use crate::run::Ending;
+use crate::run::{Ending, WayOn};
 use crate::server_error;
 use crate::sql::{Dialect, without_comments, without_secrets};
 use crate::text::shell_word;
@@ -45,6 +45,8 @@ pub(super) enum RefusalKind {
     NeedsConsent,
     /// An earlier attempt may have run the statement, and nobody has said whether to skip or rerun it.
     InDoubt,
+    /// The run has changed nothing, because clients have stored other values than a fill computes.
+    ValuesDiffer,
     Other,
 }
 
@@ -205,6 +207,17 @@ pub(super) fn rolled_back_error(question: &Question, retry: String) -> ClientErr
     ClientError { kind: RefusalKind::NeedsConsent, ..ClientError::new(ER_REFUSED_AS_WRITTEN, failure) }
 }
 
+/// The error for a source whose fill and whose clients disagree. Either answer loses a value, so no next command gives one.
+pub(super) fn either_answer_error(question: &Question, [keep, recompute]: [String; 2]) -> ClientError {
+    let failure =
+        Failure::refused(format!("This schema change needs your answer, and was not run: `{}`.", question.statement));
+    let failure = question.conditions.iter().map(|(_, text)| text.clone()).fold(failure, Failure::hint).hint(format!(
+        "To keep the stored values, start the tool again with `--accept {keep}`. To overwrite them with the computed ones, \
+         with `--accept {recompute}`."
+    ));
+    ClientError { kind: RefusalKind::NeedsConsent, ..ClientError::new(ER_REFUSED_AS_WRITTEN, failure) }
+}
+
 /// The error for a statement that may have run already. It offers both `--accept` values; `next` retries with the likelier one.
 pub(super) fn in_doubt_error(
     why: &str,
@@ -226,6 +239,7 @@ pub(super) fn incomplete_run_error(ending: Ending, of_rows: bool) -> ClientError
     let text =
         if of_rows && ending.outcome.is_final() { format!("{} {left}", ending.text) } else { ending.text.clone() };
     let failure = Failure::new(ending.outcome.code(), text);
+    let values_differ = ending.outcome.is_final() && ending.way_on == WayOn::Choose;
     let mut error = ClientError::from(match (ending.outcome.is_final(), of_rows) {
         (false, _) => failure.next("schema resume"),
         (true, false) => failure.next("schema status"),
@@ -233,6 +247,9 @@ pub(super) fn incomplete_run_error(ending: Ending, of_rows: bool) -> ClientError
     });
     if let Some(of_server) = ending.error {
         (error.code, error.state) = of_server;
+    }
+    if values_differ {
+        error.kind = RefusalKind::ValuesDiffer;
     }
     error
 }

@@ -80,6 +80,19 @@ impl ToolSession {
         Ok(())
     }
 
+    /// One SET for each setting.
+    pub(super) fn sets(&self) -> Vec<String> {
+        self.settings.iter().map(|(name, value)| format!("SET {name} = {value}")).collect()
+    }
+
+    /// The SETs under which a row change of this session means the same in another. `None` if they cannot be read.
+    pub(super) async fn settings_for_replay(backend: &mut BackendConnection) -> Option<Vec<String>> {
+        let mut session = Self::read(backend, "DO 0").await.ok()?.ok()?;
+        let collation = backend.values("SELECT QUOTE(@@collation_connection)").await.ok()?.pop()?.pop()??;
+        session.settings.push(("collation_connection".to_owned(), collation));
+        Some(session.sets())
+    }
+
     /// The SET statements that give a session with the settings of `before` those of this one.
     pub(super) fn settings_after(&self, before: &Self) -> String {
         let reset = before.settings.iter().filter(|(name, _)| self.settings.iter().all(|(own, _)| own != name));

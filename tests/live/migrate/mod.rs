@@ -7,6 +7,7 @@ mod other_session;
 mod outside;
 mod questions;
 mod restart;
+mod sources;
 mod stalls;
 mod transactions;
 
@@ -29,6 +30,7 @@ pub fn tests() -> Vec<Test> {
     tests.extend([frameworks::tests(), outside::tests(), questions::tests(), restart::tests()].into_iter().flatten());
     tests.extend(other_session::tests());
     tests.extend(stalls::tests());
+    tests.extend(sources::tests());
     tests.extend(transactions::tests());
     tests.extend([
         test!(Full, a_session_keeps_what_it_has),

@@ -33,7 +33,8 @@ pub enum Outcome {
     /// It ran, and kept rows that the plain server is known to lose.
     ServerBug,
     /// It stopped to ask about values that a client has written back, and left the same after the answer. Or, after a fault
-    /// under `migrate`, about a statement whose outcome is unknown.
+    /// under `migrate`, about a statement whose outcome is unknown. Or `migrate` asks before it removes a source that clients
+    /// have written, and that source holds their writes.
     Asked,
     /// Clients wrote past a fence after an injected fault. `abort` has ended the run, and the source holds their writes.
     Aborted,

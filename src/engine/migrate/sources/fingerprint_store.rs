@@ -41,9 +41,13 @@ pub(in crate::engine::migrate) async fn save(
     Ok(())
 }
 
-pub(in crate::engine::migrate) async fn load(journal: &mut Journal, command: &str) -> Result<Fingerprints, ClusterError> {
+pub(in crate::engine::migrate) async fn load(
+    journal: &mut Journal,
+    command: &str,
+) -> Result<Fingerprints, ClusterError> {
     let fingerprints = Fingerprints::default();
-    for part in journal.entries(&list_name(command)).await?.iter().filter_map(|(_, body)| Part::deserialize(body).ok()) {
+    for part in journal.entries(&list_name(command)).await?.iter().filter_map(|(_, body)| Part::deserialize(body).ok())
+    {
         let bytes = BASE64_STANDARD.decode(part.fingerprints).unwrap_or_default();
         fingerprints.add(&part.fill, bytes.as_chunks().0.iter().copied().map(u64::from_be_bytes));
     }

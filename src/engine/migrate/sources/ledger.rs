@@ -71,7 +71,12 @@ impl Ledger {
             step.is_inherited = true;
             step.sent.is_done |= completed.contains(&step.sent.digest);
         }
-        Some(Self { kept: (0, 0), ..ledger })
+        Some(ledger.unsaved())
+    }
+
+    /// This ledger, for a run that has none of its entries.
+    pub(super) fn unsaved(self) -> Self {
+        Self { kept: (0, 0), ..self }
     }
 
     /// What the journal lacks. Nothing is kept until the tool has read a source or dropped a key.
@@ -187,7 +192,13 @@ mod tests {
     use crate::sql::ServerVersion;
 
     fn push(ledger: &mut Ledger, sql: &str, may_fill: bool) {
-        let sent = Sent { digest: sql.len().to_string(), sql: sql.to_owned(), kind: SentKind::Rows, may_replay: true, ..Sent::default() };
+        let sent = Sent {
+            digest: sql.len().to_string(),
+            sql: sql.to_owned(),
+            kind: SentKind::Rows,
+            may_replay: true,
+            ..Sent::default()
+        };
         let step = Step { sent, reads: BTreeSet::from([sql.len().to_string()]), ..Step::default() };
         ledger.push(step, may_fill, Dialect::new(ServerVersion::new(10, 11, 19)));
     }
@@ -208,7 +219,11 @@ mod tests {
         let whole = Ledger::inherited(stored.iter(), &BTreeSet::from(["22".to_owned()])).unwrap();
         assert_eq!(
             Vec::from_iter(whole.steps.iter().map(|step| (step.sent.sql.as_str(), step.sent.is_done))),
-            [("UPDATE t SET a = ''", true), ("UPDATE t SET cents = total * 100", true), ("UPDATE t SET password = ''", false)]
+            [
+                ("UPDATE t SET a = ''", true),
+                ("UPDATE t SET cents = total * 100", true),
+                ("UPDATE t SET password = ''", false)
+            ]
         );
     }
 }

@@ -51,6 +51,7 @@ struct AfterCommit {
     changes: Vec<(SourceColumn, Option<SourceColumn>)>,
     fill: Option<(String, Replay)>,
     dialect: Dialect,
+    is_of_rows: bool,
 }
 
 /// What a statement needs so that it loses no write of a client.
@@ -74,8 +75,18 @@ impl Care {
         !self.notes.is_empty() || !self.conditions.is_empty() || self.concerns.overwrites.is_some()
     }
 
-    pub(super) fn restores_key(&self) -> bool {
-        !self.concerns.restores_keys.is_empty()
+    /// Whether a write that comes after this look can stop the statement's run, and is worth a second look.
+    pub(super) fn may_be_overtaken(&self) -> bool {
+        !(self.watches.is_empty() && self.concerns.restores_keys.is_empty())
+    }
+
+    /// Whether it adds a foreign key that some rows break.
+    pub(super) fn meets_orphans(&self) -> bool {
+        self.conditions.iter().any(|(code, _)| *code == FOREIGN_KEY_GAP)
+    }
+
+    pub(super) fn needs_nothing(&self) -> bool {
+        self.conditions.is_empty() && self.watches.is_empty()
     }
 }
 
@@ -91,6 +102,11 @@ impl<'a> Sources<'a> {
         tools_node.clone_into(&mut self.probe.tools_node);
         (self.ledger, self.are_programs_current) = (earlier.unwrap_or_default(), false);
         self.uncommitted.clear();
+    }
+
+    /// A run of `migrate` has ended. A service's migration may go on in its next one, whose entries begin anew.
+    pub(super) fn end_run(&mut self, goes_on: bool) {
+        self.ledger = if goes_on { std::mem::take(&mut self.ledger).unsaved() } else { Ledger::default() };
     }
 
     /// The part of the ledger that the journal has yet to get.
@@ -120,7 +136,8 @@ impl<'a> Sources<'a> {
             let around = self.ledger.steps_around(&tables);
             care.concerns = self.ledger.past(&around, &self.programs, dialect).concerns(&care.sent);
             care.concerns.tables.retain(|table| !is_left_alone(table));
-            let is_complete = care.concerns.tables.iter().all(|it| around.1.contains(&lower(it)) && self.ledger.knows(it));
+            let is_complete =
+                care.concerns.tables.iter().all(|it| around.1.contains(&lower(it)) && self.ledger.knows(it));
             care.concerns.tables.append(&mut tables);
             if is_complete {
                 break Vec::from_iter(care.concerns.removes.iter().map(|it| around.0[it.reader].clone()));
@@ -128,7 +145,10 @@ impl<'a> Sources<'a> {
         };
         care.watches = std::mem::take(&mut care.concerns.replays);
         let replayed = care.watches.iter().map(|watch| watch.table().to_string());
-        care.notes.extend(replayed.map(|table| format!("The fill is first replayed on the rows of {table} that clients have written.")));
+        care.notes.extend(
+            replayed
+                .map(|table| format!("The fill is first replayed on the rows of {table} that clients have written.")),
+        );
         self.check_sources(&mut care, &readers).await;
         self.check_targets_and_keys(&mut care).await?;
         Ok(care)
@@ -140,11 +160,13 @@ impl<'a> Sources<'a> {
         let (tree, database) = (crate::ddl::parse(&sent.sql, dialect), sent.database.as_deref());
         if sent.kind != SentKind::Schema {
             let named = crate::dml::change(&sent.sql, dialect).map(|change| change.named).unwrap_or_default();
-            let with_database = |(home, name): (Option<String>, String)| Some(TableName::new(home.as_deref().or(database)?, name));
+            let with_database =
+                |(home, name): (Option<String>, String)| Some(TableName::new(home.as_deref().or(database)?, name));
             return Some(named.into_iter().filter_map(with_database).filter(|it| !is_left_alone(it)).collect());
         }
-        let is_of_tables = matches!(tree.kind, K::AlterTable | K::CreateTable | K::DropTable | K::RenameTable | K::TruncateTable)
-            || matches!(tree.kind, K::CreateIndex | K::DropIndex | K::DropDatabase);
+        let is_of_tables =
+            matches!(tree.kind, K::AlterTable | K::CreateTable | K::DropTable | K::RenameTable | K::TruncateTable)
+                || matches!(tree.kind, K::CreateIndex | K::DropIndex | K::DropDatabase);
         if !is_of_tables {
             self.are_programs_current = false;
             if tree.kind.is_of_trigger() {
@@ -158,7 +180,9 @@ impl<'a> Sources<'a> {
         {
             names.push(model.clone());
         }
-        let tables = Vec::from_iter(names.iter().filter_map(|it| Some(TableName::new(it.database_or(database)?, &it.name.value))));
+        let tables = Vec::from_iter(
+            names.iter().filter_map(|it| Some(TableName::new(it.database_or(database)?, &it.name.value))),
+        );
         // A fresh install has hundreds of these, and each fails unless its table is absent.
         if matches!(&tree.body, Body::CreateTable(create) if !create.if_not_exists && !create.or_replace)
             && let Some(table) = tables.first().filter(|table| !self.ledger.knows(table))
@@ -182,7 +206,8 @@ impl<'a> Sources<'a> {
         let mut by_table = BTreeMap::<TableName, (Vec<SourceColumn>, bool, &Step)>::new();
         for (removed, reader) in care.concerns.removes.iter().zip(readers) {
             for source in removed.columns.iter().filter(|source| reader.reads.contains(&source.id)) {
-                let (sources, is_whole_table, _) = by_table.entry(source.table.clone()).or_insert((Vec::new(), false, reader));
+                let (sources, is_whole_table, _) =
+                    by_table.entry(source.table.clone()).or_insert((Vec::new(), false, reader));
                 *is_whole_table |= removed.is_whole_table;
                 sources.extend(sources.iter().all(|known| known.id != source.id).then(|| source.clone()));
             }
@@ -195,17 +220,27 @@ impl<'a> Sources<'a> {
             let since = format!("since the tool read it by `{}`", one_line(&reader.sent.sql));
             let checksum = |source: &SourceColumn| match self.ledger.evidence.get(&source.id) {
                 Some(Evidence::Checksum(checksum)) => Ok(checksum.clone()),
-                Some(Evidence::Unknown(why)) => Err(format!("Clients may have written {what} {since}. That cannot be checked, because {why}.")),
+                Some(Evidence::Unknown(why)) => {
+                    Err(format!("Clients may have written {what} {since}. That cannot be checked, because {why}."))
+                }
                 _ => Err(format!("Clients have written {what} {since}.")),
             };
             match sources.iter().map(checksum).collect::<Result<Vec<_>, _>>() {
                 Ok(checksums) if checksums.is_empty() => {}
                 Ok(checksums) => {
-                    care.notes.push(format!("It runs only if no client has written {what} {since}. Otherwise you are asked."));
-                    care.watches.extend(LateWatch::of_source(&sources, is_whole_table, checksums::query(&sources), checksums));
+                    care.notes.push(format!(
+                        "It runs only if no client has written {what} {since}. Otherwise you are asked."
+                    ));
+                    care.watches.extend(LateWatch::of_source(
+                        &sources,
+                        is_whole_table,
+                        checksums::query(&sources),
+                        checksums,
+                    ));
                 }
                 Err(found) => {
-                    let then = "This statement would lose such writes. Stop the writers, and bring their writes over first.";
+                    let then =
+                        "This statement would lose such writes. Stop the writers, and bring their writes over first.";
                     care.conditions.push((COPIED_MEANWHILE, format!("{found} {then}")));
                     care.at_risk.extend(sources.into_iter().map(|source| source.id));
                 }
@@ -256,7 +291,13 @@ impl<'a> Sources<'a> {
         }
         let Concerns { tables, reads, changes, fill, .. } = concerns;
         let may_fill = fill.is_some() || tokens(&sent.sql, dialect).iter().any(|it| it.is_word(&sent.sql, "NULL"));
-        self.uncommitted.insert(sent.digest.clone(), AfterCommit { changes, fill, dialect });
+        if sent.kind != SentKind::Query {
+            let is_of_rows = sent.kind == SentKind::Rows;
+            self.uncommitted.insert(sent.digest.clone(), AfterCommit { changes, fill, dialect, is_of_rows });
+        }
+        if sent.kind == SentKind::Schema {
+            self.before_commit(std::slice::from_ref(&sent.digest)).await;
+        }
         let (tables, reads) = (tables.iter().map(lower).collect(), reads.into_iter().map(|it| it.id).collect());
         self.ledger.push(Step { sent, tables, reads, is_inherited: false }, may_fill, dialect);
         Ok(())
@@ -273,7 +314,12 @@ impl<'a> Sources<'a> {
     pub(super) async fn committed(&mut self, statements: &[Committed]) {
         let (mut changed, mut fills) = (Vec::new(), BTreeMap::new());
         for Committed { digest, is_sure } in statements {
-            let Some(AfterCommit { changes, fill, dialect }) = self.uncommitted.remove(digest) else { continue };
+            let Some(AfterCommit { changes, fill, dialect, is_of_rows }) = self.uncommitted.remove(digest) else {
+                continue;
+            };
+            if is_of_rows {
+                self.note_writes(&[Write::default()]);
+            }
             let is_it = |sent: &Sent| sent.digest == *digest && !sent.is_done;
             self.ledger.update(is_it, |sent| (sent.is_done, sent.may_replay) = (true, sent.may_replay && *is_sure));
             for (before, after) in changes {
@@ -320,7 +366,9 @@ impl<'a> Sources<'a> {
         for (id, now) in self.read_checksums(known).await {
             if self.ledger.evidence.get(&id) != Some(&now) {
                 self.ledger.is_unsaved = true;
-                self.ledger.evidence.insert(id, if matches!(now, Evidence::Checksum(_)) { Evidence::Changed } else { now });
+                self.ledger
+                    .evidence
+                    .insert(id, if matches!(now, Evidence::Checksum(_)) { Evidence::Changed } else { now });
             }
         }
     }

@@ -23,13 +23,8 @@ enum Excuse {
 }
 
 pub const LIMITS: &[Limit] = &[
-    // "Copies data by a backfill, and then drops the source: a write in between is lost [if] it runs under `schema migrate`."
-    Limit {
-        name: "migrate-drops-source",
-        applies: |it| it.is_migrate() && it.shape.kind == Kind::Move,
-        excuses: Excuse::Row(|evidence, row| row.is_in(&written_by_backfill(evidence.case))),
-    },
-    // The same, if "it came from a foreign key's cascade, which fires no trigger, and no check could see it".
+    // "Copies data by a backfill, and then drops the source: a write in between is lost [if] it came from
+    // a foreign key's cascade, which fires no trigger, and no check could see it".
     Limit {
         name: "unchecked-cascade",
         applies: |it| it.client.manner == Manner::Cascades && it.shape.kind == Kind::Move,
@@ -79,12 +74,6 @@ pub const LIMITS: &[Limit] = &[
             evidence.plans.contains("What they compute from it until then is wrong")
                 && row.is_in(&written_by_backfill(evidence.case))
         }),
-    },
-    // "Drops a foreign key or unique index, and adds it again: under `schema migrate`, a client can write an orphan."
-    Limit {
-        name: "migrate-key-gap",
-        applies: |it| it.is_migrate() && it.shape.sql.contains("<gap>"),
-        excuses: Excuse::Stop(|error| error.starts_with("ERROR 1452 ")),
     },
     // "Some checks can only run after earlier statements. If one fails, the run stops there." Under `migrate` that is all of them.
     Limit {

@@ -134,6 +134,16 @@ impl Attempt {
         self.ran.code == 6 && self.says(&format!("schema resume {RECOMPUTE}"))
     }
 
+    /// The same under `migrate`, where the answer is given to the tool's next start.
+    pub fn asks_tool(&self) -> bool {
+        self.ran.code != 0 && self.says(&format!("{RECOMPUTE}@"))
+    }
+
+    /// `migrate` has stopped the tool before a statement that would lose what clients have written.
+    pub fn has_found_writes(&self) -> bool {
+        self.ran.code != 0 && ["[copied-meanwhile]", "[foreign-key-gap]"].iter().any(|code| self.says(code))
+    }
+
     /// The error at which the client under `migrate` has stopped.
     pub fn error(&self) -> Option<&str> {
         self.ran.stderr.lines().find(|line| line.starts_with("ERROR "))
@@ -148,6 +158,10 @@ impl Attempt {
             0 if under_migrate && self.is("resume") => Some(first.to_vec()),
             0 => None,
             _ if self.asks() => words(&format!("resume --yes {RECOMPUTE}")),
+            _ if self.asks_tool() => {
+                let answer = RECOMPUTE.split(' ').map(String::from);
+                Some(first[..1].iter().cloned().chain(answer).chain(first[1..].iter().cloned()).collect())
+            }
             // A killed program says nothing, and `migrate` only points to `schema status`.
             code if self.was_hit && (code == KILLED || under_migrate) => words("resume --yes"),
             5 if self.was_hit => Some(first.to_vec()),

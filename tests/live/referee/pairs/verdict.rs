@@ -158,8 +158,12 @@ impl Hearing<'_> {
             End::Aborted if self.story.says(WRITTEN_PAST_FENCE) => Outcome::Aborted,
             End::Aborted => Outcome::Stranded,
             _ if !limits.is_empty() => Outcome::Excused,
+            End::Declined { .. } if self.story.last().has_found_writes() => match self.story.ledger.writes.is_empty() {
+                true => Outcome::Stopped,
+                false => Outcome::Asked,
+            },
             End::Declined { .. } => return Ok(Verdict::new(Outcome::Refused, self.story.last().ending())),
-            _ if earlier.iter().any(Attempt::asks) => Outcome::Asked,
+            _ if earlier.iter().any(|attempt| attempt.asks() || attempt.asks_tool()) => Outcome::Asked,
             _ => Outcome::Run,
         };
         let headings = limits.iter().map(|limit| format!("limit {limit}")).collect();
@@ -180,7 +184,8 @@ impl Hearing<'_> {
     /// The end of `migrate` at this error of its client.
     fn declined(&self, error: &str) -> Option<End> {
         let ran = lines_before(self.case, error)?;
-        if is_refusal(error) && ran.lines().all(|line| line.starts_with("SET ")) {
+        let is_first = is_refusal(error) && ran.lines().all(|line| line.starts_with("SET "));
+        if is_first || self.story.last().has_found_writes() {
             return Some(End::Declined { ran, limit: None });
         }
         Some(End::Declined { ran, limit: Some(excuse_for_stop(self.case, error)?) })
@@ -189,6 +194,10 @@ impl Hearing<'_> {
     /// Whether a command that another has followed was right to end as it did.
     fn may_end_so(&self, attempt: &Attempt) -> bool {
         let after_fault = self.story.attempts[0].was_hit;
+        if attempt.asks_tool() {
+            // A kill takes the fingerprints of a fill along.
+            return after_fault || self.case.get("may ask").is_some();
+        }
         attempt.ran.code == 0
             || attempt.was_hit
             || (attempt.asks() && self.case.get("may ask").is_some())

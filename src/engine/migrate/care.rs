@@ -1,0 +1,180 @@
+//! Gives each statement of the tool the care that [`Sources`](super::sources::Sources) asks for: the questions before it, and the
+//! entries in the journal.
+
+use super::question::{Question, statement_id};
+use super::record::Entry;
+use super::refusal::{self, ClientError};
+use super::sources::{Care, fingerprint_store};
+use super::tool_session::ToolSession;
+use super::{Ended, Migration};
+use crate::cluster::journal::Journal;
+use crate::endpoint::{Announced, Announcement, Change, Endpoint, Reply, Turn, digest};
+use crate::engine::Signals;
+use crate::engine::runtime::reporter::Listener;
+use crate::failure::Failure;
+use crate::plan::past::{Sent, SentKind};
+use crate::plan::{KEEP_CLIENT_VALUES, RECOMPUTE_VALUES};
+use crate::sql::Dialect;
+
+/// A schema change, as the ledger of sources keeps it.
+pub(super) fn sent_schema_change(change: &Change, session: &ToolSession) -> Sent {
+    Sent {
+        digest: digest(&change.sql, change.dialect, &[]),
+        sql: change.sql.clone(),
+        database: session.database.clone(),
+        settings: session.sets(),
+        ..Sent::default()
+    }
+}
+
+/// A query or a row change, as the ledger keeps it. Only one that may be replayed needs the settings of its session.
+pub(super) async fn sent_statement(statement: Announced) -> Sent {
+    let Announced { sql, digest, kind, database, may_replay, backend, .. } = statement;
+    let settings = if may_replay { ToolSession::settings_for_replay(&mut *backend.lock().await).await } else { None };
+    Sent {
+        digest,
+        sql,
+        kind,
+        database,
+        may_replay: settings.is_some(),
+        settings: settings.unwrap_or_default(),
+        is_done: false,
+    }
+}
+
+pub(super) const WHY_NO_CHUNKS: &str =
+    "It cannot run in chunks: clients could write between them, and it would lose their writes.";
+
+impl Migration<'_> {
+    /// Answers the endpoint. Returns `Some` if a refusal made a service release the lease.
+    pub(super) async fn hear(
+        &mut self,
+        (announcement, turn): (Announcement, Turn),
+        endpoint: &Endpoint,
+        sink: &mut dyn Listener,
+        signals: &mut Signals,
+    ) -> Option<Ended> {
+        let (client, mut answer) = (turn.begin(), Ok(Reply::done()));
+        match announcement {
+            Announcement::Committed(statements) => self.sources.committed(&statements).await,
+            Announcement::Commit(digests) if client.is_some() => self.sources.before_commit(&digests).await,
+            // Between its changes, a service passes on the ordinary work of an application.
+            Announcement::Statement(statement) if client.is_some() && self.command.is_some() => {
+                answer = self.before_statement(statement, endpoint, sink, signals).await;
+            }
+            Announcement::Commit(_) | Announcement::Statement(Announced { kind: SentKind::Query, .. }) => {}
+            Announcement::Unreadable | Announcement::Statement(_) => self.sources.forbid_replays(),
+        }
+        self.save_sources().await;
+        let reply = answer.unwrap_or_else(|error| self.refuse(error, sink));
+        let mut ended = None;
+        if reply.error.is_some() {
+            self.record(Entry { refused: true, ..Entry::default() }).await;
+            if self.is_service() {
+                ended = Some(self.end_failed_burst(endpoint, sink, signals).await);
+            }
+        }
+        client.into_iter().for_each(|client| drop(client.send(reply.clone())));
+        ended
+    }
+
+    async fn before_statement(
+        &mut self,
+        statement: Announced,
+        endpoint: &Endpoint,
+        sink: &mut dyn Listener,
+        signals: &mut Signals,
+    ) -> Result<Reply, ClientError> {
+        let (dialect, sent) = (statement.dialect, sent_statement(statement).await);
+        let (sql, database) = (sent.sql.clone(), sent.database.clone());
+        let care = self.examine(sent, dialect).await?;
+        let id = statement_id(database.as_deref().unwrap_or_default(), &sql, dialect);
+        self.ask_about((&sql, database.as_deref()), &id, &care, endpoint, sink, signals).await?;
+        let reply = if care.forbids_chunks() { Reply::hand_back(WHY_NO_CHUNKS.to_owned()) } else { Reply::done() };
+        self.note_care(care, dialect).await?;
+        Ok(reply)
+    }
+
+    /// Refuses a statement unless the conditions of its care are accepted, by `--accept` or by a person.
+    pub(super) async fn ask_about(
+        &mut self,
+        (sql, database): (&str, Option<&str>),
+        id: &str,
+        care: &Care,
+        endpoint: &Endpoint,
+        sink: &mut dyn Listener,
+        signals: &mut Signals,
+    ) -> Result<(), ClientError> {
+        let question = self.terms.question_on(id, sql, care);
+        if !question.conditions.is_empty() && !self.is_accepted(&question, sink, signals).await {
+            let retry = self.terms.next([&question], &endpoint.seen());
+            return Err(refusal::unanswered_error(&question, retry, sql, database));
+        }
+        self.terms.accepted.extend(question.answers());
+        Ok(())
+    }
+
+    pub(super) async fn examine(&mut self, sent: Sent, dialect: Dialect) -> Result<Care, Failure> {
+        Ok(Box::pin(self.sources.examine(sent, dialect)).await?)
+    }
+
+    /// Just before a statement is sent.
+    pub(super) async fn note_care(&mut self, care: Care, dialect: Dialect) -> Result<(), Failure> {
+        Box::pin(self.sources.note(care, dialect)).await?;
+        self.save_sources().await;
+        Ok(())
+    }
+
+    pub(super) async fn save_sources(&mut self) {
+        if self.command.is_some()
+            && let Some(sources) = self.sources.take_unsaved()
+        {
+            self.record(Entry { sources: Some(sources), ..Entry::default() }).await;
+        }
+    }
+
+    /// Asks whether rows keep the values that clients have stored, where a fill computes others. `found` lists such rows.
+    pub(super) async fn ask_to_keep_values(
+        &mut self,
+        mut question: Question,
+        found: &str,
+        sink: &mut dyn Listener,
+        signals: &mut Signals,
+    ) -> Result<(), ClientError> {
+        question.add(
+            KEEP_CLIENT_VALUES,
+            format!("{found}\nIf they keep their values, what the source says of them is lost."),
+        );
+        let is_answered = question.answers().all(|answer| self.terms.accepted.contains(&answer));
+        if is_answered || !self.is_accepted(&question, sink, signals).await {
+            let answers = [KEEP_CLIENT_VALUES, RECOMPUTE_VALUES].map(|code| format!("{code}@{}", question.id));
+            return Err(refusal::either_answer_error(&question, answers));
+        }
+        self.terms.accepted.extend(question.answers());
+        Ok(())
+    }
+
+    /// Reads the fingerprints that an unfinished start has left.
+    pub(super) async fn load_fingerprints(&mut self) -> Result<(), Failure> {
+        let mut journal = Journal::new(self.connector.clone(), &self.settings.journal.database);
+        let loaded = fingerprint_store::load(&mut journal, &self.identity().digest).await;
+        journal.close().await;
+        self.sources.fingerprints = loaded?;
+        self.has_stored_fingerprints = true;
+        Ok(())
+    }
+
+    /// Leaves the fingerprints for the next start of a command that has failed, and deletes those of one that has succeeded.
+    /// Without them that start only asks more.
+    pub(super) async fn store_fingerprints(&mut self, has_failed: bool) {
+        let kept = if has_failed { self.sources.fingerprints.clone() } else { Default::default() };
+        if kept.by_fill().is_empty() && !std::mem::take(&mut self.has_stored_fingerprints) {
+            return;
+        }
+        let mut journal = Journal::new(self.connector.clone(), &self.settings.journal.database);
+        if let Err(error) = fingerprint_store::save(&mut journal, &self.identity().digest, &kept).await {
+            tracing::warn!("What the fills of this command have stored could not be noted for its next start. {error}");
+        }
+        journal.close().await;
+    }
+}
