@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::analyze::analyzer::StatementAnalyzer;
 use super::analyze::input::Input;
-use super::backfill::key_gaps::{dropped_foreign_keys, key_gaps};
+use super::backfill::key_gaps::key_gaps;
 use super::backfill::{RowHistory, SourceColumn};
 use super::facts::TableName;
 use super::shadow_table::{joins_alike, parent_of};
@@ -78,9 +78,8 @@ pub(crate) struct Concerns {
     pub(crate) removes: Vec<RemovedSource>,
     /// A query for a row in which a client has stored a value that this fill would overwrite.
     pub(crate) overwrites: Option<String>,
-    pub(crate) drops_keys: Vec<KeyState>,
     /// The foreign keys that it adds, and that an earlier statement has dropped.
-    pub(crate) restores_keys: Vec<KeyState>,
+    pub(crate) restores_keys: Vec<RestoredKey>,
 }
 
 pub(crate) struct RemovedSource {
@@ -91,10 +90,8 @@ pub(crate) struct RemovedSource {
     pub(crate) reader: usize,
 }
 
-/// A foreign key that is off for a while.
-pub(crate) struct KeyState {
-    /// The same for the key that is dropped and the one that is added in its place.
-    pub(crate) id: String,
+/// A foreign key that has been off for a while.
+pub(crate) struct RestoredKey {
     pub(crate) name: String,
     /// The FROM and WHERE of the rows that have no parent.
     pub(crate) orphans: String,
@@ -136,7 +133,6 @@ impl Past<'_> {
             removes: self.removed_sources(history, &before, &replays, next),
             replays,
             overwrites: overwritten_values_query(analysis),
-            drops_keys: dropped_foreign_keys(analysis).filter_map(|(table, key)| KeyState::of(table, key)).collect(),
             restores_keys: restored_keys(analyses),
         }
     }
@@ -241,16 +237,16 @@ fn overwritten_values_query(analysis: &Analysis) -> Option<String> {
     Some(format!("SELECT 1 FROM {table} WHERE NOT ({}) LIMIT 1", parts.only_where.as_ref()?))
 }
 
-fn restored_keys(analyses: &[Analysis]) -> Vec<KeyState> {
+fn restored_keys(analyses: &[Analysis]) -> Vec<RestoredKey> {
     let Some((Analysis { after: Some(table), .. }, earlier)) = analyses.split_last() else { return Vec::new() };
     let name = TableName::new(table.database.as_deref().unwrap_or_default(), &table.name);
     let in_use = (0..earlier.len()).filter(|at| !analyses[*at].data.fresh);
     let gaps = in_use.flat_map(|at| key_gaps(analyses, at)).filter(|gap| gap.again == earlier.len());
     let added = |dropped| table.foreign_keys.iter().find(|key| joins_alike(&name, dropped, key));
-    gaps.filter_map(|gap| KeyState::of(table, added(gap.foreign_key?)?)).collect()
+    gaps.filter_map(|gap| RestoredKey::of(table, added(gap.foreign_key?)?)).collect()
 }
 
-impl KeyState {
+impl RestoredKey {
     fn of(table: &Table, key: &ForeignKey) -> Option<Self> {
         let child = TableName::new(table.database.as_ref()?, &table.name);
         let (parent, mut is_set, mut joins) = (parent_of(&child, key), Vec::new(), Vec::new());
@@ -266,7 +262,7 @@ impl KeyState {
             parent.quoted(),
             joins.join(" AND ")
         );
-        Some(Self { id: format!("{child} {:?} {parent}", key.columns), name: key.name.clone(), orphans })
+        Some(Self { name: key.name.clone(), orphans })
     }
 }
 
@@ -349,7 +345,7 @@ mod tests {
     fn a_foreign_key_that_comes_back_is_known_as_the_one_that_was_dropped() {
         let drop = "ALTER TABLE t DROP FOREIGN KEY k";
         let restored = concerns(&format!("{drop}; ALTER TABLE t ADD FOREIGN KEY (n) REFERENCES p (id)")).restores_keys;
-        assert_eq!(restored[0].id, concerns(drop).drops_keys[0].id);
+        assert!(restored[0].orphans.contains("parent.`id` = child.`n`"));
         assert!(concerns("ALTER TABLE t ADD FOREIGN KEY (old) REFERENCES p (id)").restores_keys.is_empty());
     }
 }

@@ -65,7 +65,7 @@ impl Migration<'_> {
             Announcement::Commit(_) | Announcement::Statement(Announced { kind: SentKind::Query, .. }) => {}
             Announcement::Unreadable | Announcement::Statement(_) => self.sources.forbid_replays(),
         }
-        self.save_sources().await;
+        self.save_sources(false).await;
         let reply = answer.unwrap_or_else(|error| self.refuse(error, sink));
         let mut ended = None;
         if reply.error.is_some() {
@@ -91,7 +91,7 @@ impl Migration<'_> {
         let id = statement_id(database.as_deref().unwrap_or_default(), &sql, dialect);
         self.ask_about((&sql, database.as_deref()), &id, &care, endpoint, sink, signals).await?;
         let reply = if care.forbids_chunks() { Reply::hand_back(WHY_NO_CHUNKS.to_owned()) } else { Reply::done() };
-        self.note_care(care, dialect).await?;
+        self.note_care(care, dialect).await;
         Ok(reply)
     }
 
@@ -119,15 +119,14 @@ impl Migration<'_> {
     }
 
     /// Just before a statement is sent.
-    pub(super) async fn note_care(&mut self, care: Care, dialect: Dialect) -> Result<(), Failure> {
-        Box::pin(self.sources.note(care, dialect)).await?;
-        self.save_sources().await;
-        Ok(())
+    pub(super) async fn note_care(&mut self, care: Care, dialect: Dialect) {
+        Box::pin(self.sources.note(care, dialect)).await;
+        self.save_sources(false).await;
     }
 
-    pub(super) async fn save_sources(&mut self) {
+    pub(super) async fn save_sources(&mut self, has_failed: bool) {
         if self.command.is_some()
-            && let Some(sources) = self.sources.take_unsaved()
+            && let Some(sources) = self.sources.take_unsaved(has_failed)
         {
             self.record(Entry { sources: Some(sources), ..Entry::default() }).await;
         }

@@ -28,7 +28,7 @@ use crate::ordering::CLUSTER_HANG;
 use crate::plan::check::Finding;
 use crate::plan::{
     LOCK_RELEASED, LateWatch, Method, NO_BALANCER, NewTables, Override, Plan, PlannedStatement, ROWS_UNCHECKED,
-    WRITE_STALL,
+    WITHOUT_FOREIGN_KEY_CHECKS, WRITE_STALL,
 };
 use crate::reason_code::ReasonCode;
 use crate::report::warnings;
@@ -140,14 +140,14 @@ impl Migration<'_> {
             && care.needs_nothing()
             && let Some(reply) = self.take_shortcut(change, session, endpoint, sink).await?
         {
-            self.note_care(care, change.dialect).await?;
+            self.note_care(care, change.dialect).await;
             return Ok(self.note_schema_change(reply, resent, false, change, session));
         }
         // The server adds a key that some rows break only if it does not look at them.
         let mut text = sql.to_owned();
         if care.meets_orphans() {
             self.ask_about((sql, session.database.as_deref()), &id, &care, endpoint, sink, signals).await?;
-            text = format!("SET STATEMENT foreign_key_checks = 0 FOR {sql}");
+            text = format!("{WITHOUT_FOREIGN_KEY_CHECKS}{sql}");
         }
         let Planned { plan, findings, profile, .. } = loop {
             let planned = self.plan_with(endpoint, session, (&text, &id), &care.watches).await?;
@@ -202,7 +202,7 @@ impl Migration<'_> {
             return Err(failure.into());
         }
         self.warn(&plan, &findings, sink);
-        self.note_care(care, change.dialect).await?;
+        self.note_care(care, change.dialect).await;
         let changes_nothing = plan.passes.is_empty();
         let (version, home) = (plan.server_version.clone(), &self.settings.journal.database);
         self.shortcut

@@ -546,7 +546,7 @@ impl<'a> Migration<'a> {
         if ended.refusal.is_some() {
             ended.notes = self.restore_keys(endpoint, sink, signals).await;
         }
-        self.save_sources().await;
+        self.save_sources(exit_code != 0).await;
         self.store_fingerprints(exit_code != 0).await;
         let is_service = self.is_service();
         let (skipped, progressed) = {

@@ -34,7 +34,7 @@ use crate::plan::setup_notes::CHANGE_ACCOUNT_ADVICE;
 use crate::plan::{
     Analysis, Analyzer, Keeping, LateWatch, NO_BALANCER, Named, PURGE_STOPS, Plan, PlannedStatement, RevertibleSwap,
     Situation, TableGuards, UnqualifiedName, WantedWatch, accounts, build, defer_null_checks, defer_row_checks,
-    drop_refused_advice, note_batch_starts, note_implicit_definer,
+    drop_accepted_orphan_checks, drop_refused_advice, note_batch_starts, note_implicit_definer,
 };
 use crate::reason_code::{ReasonCode, RowDefect};
 use crate::text::shell_word;
@@ -219,6 +219,7 @@ impl<'a> Planning<'a> {
     ) -> Obstacles {
         defer_row_checks(analyses, &tables.sizes);
         defer_null_checks(analyses, self.choices.late_watches);
+        drop_accepted_orphan_checks(analyses, self.choices.accepted);
         let mut obstacles = Obstacles::default();
         let situation = self.situation(&tables.sizes);
         for analysis in analyses.iter_mut().filter(|it| it.is_valid_change()) {

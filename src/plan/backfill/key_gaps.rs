@@ -43,15 +43,6 @@ pub(in crate::plan) fn key_gaps(analyses: &[Analysis], at: usize) -> Vec<KeyGap<
     foreign.chain(unique).collect()
 }
 
-/// The foreign keys that a statement drops, each with its table as it was.
-pub(in crate::plan) fn dropped_foreign_keys(analysis: &Analysis) -> impl Iterator<Item = (&Table, &ForeignKey)> {
-    let tables = analysis.before.as_deref().zip(analysis.after.as_deref());
-    tables.into_iter().flat_map(|(before, after)| {
-        let is_dropped = |key: &&ForeignKey| after.foreign_keys.iter().all(|other| other.name != key.name);
-        before.foreign_keys.iter().filter(is_dropped).map(move |key| (before, key))
-    })
-}
-
 /// An offline plan may know a table and not its database.
 fn table_of(analysis: &Analysis) -> Option<&TableName> {
     analysis.effect.tables.first().or_else(|| Some(&analysis.methods.alter_step.as_ref()?.as_ref().ok()?.table))

@@ -9,6 +9,7 @@ use super::wanted::{Purpose, Remover, WantedWatch, Writes};
 use crate::ddl::model::{Column, same_name};
 use crate::plan::backfill::SourceColumn;
 use crate::plan::facts::TableName;
+use crate::plan::shadow_table::swaps::FOREIGN_KEY_GAP;
 use crate::plan::{Analysis, Earlier, EarlierFill, LateCheck, Method, PlannedStatement, Replay, Situation, Watch};
 use crate::reason_code::RowDefect;
 use crate::usage::lower;
@@ -93,6 +94,19 @@ pub(crate) fn defer_null_checks(analyses: &mut [Analysis], watches: &[LateWatch]
     for data in analyses.iter_mut().map(|analysis| &mut analysis.data) {
         let of_nulls = data.data_checks.extract_if(.., |check| check.code == RowDefect::Nulls && check.blind.is_none());
         data.late_checks.extend(of_nulls.map(LateCheck::from));
+    }
+}
+
+/// What stands before a tool's statement that adds a foreign key again, once the user has accepted its orphans.
+pub(crate) const WITHOUT_FOREIGN_KEY_CHECKS: &str = "SET STATEMENT foreign_key_checks = 0 FOR ";
+
+/// Leaves out the search for orphans where the user has accepted them in that way. Any other new key is refused over orphans.
+pub(crate) fn drop_accepted_orphan_checks(analyses: &mut [Analysis], accepted: &[String]) {
+    let is_accepted = accepted.iter().any(|code| code == FOREIGN_KEY_GAP);
+    for analysis in
+        analyses.iter_mut().filter(|it| is_accepted && it.source.sql.starts_with(WITHOUT_FOREIGN_KEY_CHECKS))
+    {
+        analysis.data.data_checks.retain(|check| check.code != RowDefect::Orphans);
     }
 }
 

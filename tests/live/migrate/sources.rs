@@ -16,7 +16,7 @@ pub fn tests() -> Vec<Test> {
         test!(Full, nulls_are_filled_before_not_null),
         test!(Quick, a_source_that_cannot_be_replayed_goes_only_if_it_is_unchanged),
         test!(Full, the_tools_own_writes_are_no_clients),
-        test!(Full, a_foreign_key_comes_back_only_without_new_orphans),
+        test!(Full, a_foreign_key_comes_back_only_without_orphans),
     ]
 }
 
@@ -183,7 +183,7 @@ async fn the_tools_own_writes_are_no_clients() -> Result<(), Error> {
     Ok(())
 }
 
-async fn a_foreign_key_comes_back_only_without_new_orphans() -> Result<(), Error> {
+async fn a_foreign_key_comes_back_only_without_orphans() -> Result<(), Error> {
     const KEY: &str = "ALTER TABLE line ADD CONSTRAINT of_t FOREIGN KEY (t) REFERENCES t (id) ON DELETE CASCADE";
     let sandbox = shared().await;
     for checks in ["SET foreign_key_checks = 1", "SET foreign_key_checks = 0"] {
@@ -196,7 +196,7 @@ async fn a_foreign_key_comes_back_only_without_new_orphans() -> Result<(), Error
         let mut tool = deploy.session(&gap).await;
         application(&sandbox, "src_key", "DELETE FROM t WHERE id = 1").await?;
         assert!(is_asked(&mut tool, KEY).await, "{checks}");
-        assert_says(&deploy.exit(1), &["1 row(s) have lost their parent", "--accept foreign-key-gap@"]);
+        assert_says(&deploy.exit(1), &["1 row(s) have no parent", "--accept foreign-key-gap@"]);
 
         let deploy = Deploy::start(&sandbox, "src_key", &["--accept", "foreign-key-gap"]);
         deploy.session(&[&gap[..], &[KEY]].concat()).await;

@@ -47,8 +47,6 @@ pub(in crate::engine::migrate) struct Ledger {
     pub(super) definitions: Vec<FirstDefinition>,
     /// By the id of a source column.
     pub(super) evidence: BTreeMap<String, Evidence>,
-    /// By the id of a dropped foreign key: how many rows had no parent then.
-    pub(super) orphans: BTreeMap<String, u64>,
     /// The journal lacks something that a second start needs.
     #[serde(skip)]
     pub(super) is_unsaved: bool,
@@ -65,7 +63,7 @@ impl Ledger {
             whole.steps.extend(part.steps);
             whole.definitions.truncate(part.kept.1);
             whole.definitions.extend(part.definitions);
-            Self { evidence: part.evidence, orphans: part.orphans, ..whole }
+            Self { evidence: part.evidence, ..whole }
         })?;
         for step in &mut ledger.steps {
             step.is_inherited = true;
@@ -79,10 +77,10 @@ impl Ledger {
         Self { kept: (0, 0), ..self }
     }
 
-    /// What the journal lacks. Nothing is kept until the tool has read a source or dropped a key.
-    pub(super) fn take_unsaved(&mut self) -> Option<Self> {
-        let has_use = self.kept != (0, 0) || !self.orphans.is_empty() || self.steps.iter().any(Step::may_matter);
-        if !(has_use && std::mem::take(&mut self.is_unsaved)) {
+    /// What the journal lacks. While the tool only works on tables of its own, as in a fresh install, that waits for its failure.
+    pub(super) fn take_unsaved(&mut self, has_failed: bool) -> Option<Self> {
+        let is_due = has_failed || self.definitions.iter().any(|table| table.sql.is_some());
+        if !(is_due && std::mem::take(&mut self.is_unsaved)) {
             return None;
         }
         let kept = std::mem::replace(&mut self.kept, (self.steps.len(), self.definitions.len()));
@@ -95,7 +93,6 @@ impl Ledger {
             steps: self.steps[kept.0..].to_vec(),
             definitions: self.definitions[kept.1..].iter().map(masked).collect(),
             evidence: self.evidence.clone(),
-            orphans: self.orphans.clone(),
             is_unsaved: false,
         })
     }
@@ -180,12 +177,6 @@ impl Ledger {
     }
 }
 
-impl Step {
-    fn may_matter(&self) -> bool {
-        !self.reads.is_empty() || self.sent.may_replay
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -207,13 +198,13 @@ mod tests {
     fn the_entries_of_a_start_add_up_to_its_ledger_and_hold_only_the_values_of_fills() {
         let (mut ledger, mut entries) = (Ledger::default(), Vec::new());
         push(&mut ledger, "UPDATE t SET a = 'Ann'", false);
-        entries.extend(ledger.take_unsaved());
+        entries.extend(ledger.take_unsaved(true));
         push(&mut ledger, "UPDATE t SET cents = total * 100", true);
         push(&mut ledger, "UPDATE t SET password = 'hunter22'", true);
-        entries.extend(ledger.take_unsaved());
+        entries.extend(ledger.take_unsaved(true));
         ledger.update(|sent| sent.may_replay, |sent| sent.is_done = true);
-        entries.extend(ledger.take_unsaved());
-        assert!(ledger.take_unsaved().is_none());
+        entries.extend(ledger.take_unsaved(true));
+        assert!(ledger.take_unsaved(true).is_none());
 
         let stored: Vec<Ledger> = serde_json::from_value(serde_json::json!(entries)).unwrap();
         let whole = Ledger::inherited(stored.iter(), &BTreeSet::from(["22".to_owned()])).unwrap();

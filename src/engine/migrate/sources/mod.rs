@@ -6,7 +6,7 @@
 //! |---|---|---|
 //! | after a fill that can be replayed | a fingerprint of each row that it has stored | the watch and the check of `apply` replay it on the rows that differ |
 //! | before any other statement reads a column | a checksum of that column | the checksum must be the same, also behind a fence; otherwise the user is asked |
-//! | before a foreign key is dropped | its orphans | the key comes back only if there are no more of them; otherwise the user is asked |
+//! | when a foreign key is dropped | that statement | the key comes back only if no row has lost its parent; otherwise the user is asked |
 //!
 //! The tool's own writes are no client's. So a column that it changes is compared just before the commit, and gets a new checksum
 //! after it. `plan/past.rs` says what a statement reads, changes and removes; the [`ledger`] remembers, and the [`probe`] reads.
@@ -33,7 +33,7 @@ use crate::plan::{COPIED_MEANWHILE, FOREIGN_KEY_GAP, LateWatch, Replay, SourceCo
 use crate::report::run::one_line;
 use crate::sql::{Dialect, tokens};
 use crate::text::thousands;
-use crate::usage::{Program, lower};
+use crate::usage::{Program, lower, query_for_display};
 use crate::verify::SYSTEM_DATABASES;
 
 pub(super) struct Sources<'a> {
@@ -110,8 +110,8 @@ impl<'a> Sources<'a> {
     }
 
     /// The part of the ledger that the journal has yet to get.
-    pub(super) fn take_unsaved(&mut self) -> Option<Ledger> {
-        self.ledger.take_unsaved()
+    pub(super) fn take_unsaved(&mut self, has_failed: bool) -> Option<Ledger> {
+        self.ledger.take_unsaved(has_failed)
     }
 
     /// The tool has run something whose effect on the rows is unknown, so no fill is computed again after it.
@@ -149,7 +149,7 @@ impl<'a> Sources<'a> {
             replayed
                 .map(|table| format!("The fill is first replayed on the rows of {table} that clients have written.")),
         );
-        self.check_sources(&mut care, &readers).await;
+        self.check_sources(&mut care, &readers, dialect).await;
         self.check_targets_and_keys(&mut care).await?;
         Ok(care)
     }
@@ -202,7 +202,7 @@ impl<'a> Sources<'a> {
     }
 
     /// Compares what the statement removes with what it was when its `readers` came.
-    async fn check_sources(&mut self, care: &mut Care, readers: &[Step]) {
+    async fn check_sources(&mut self, care: &mut Care, readers: &[Step], dialect: Dialect) {
         let mut by_table = BTreeMap::<TableName, (Vec<SourceColumn>, bool, &Step)>::new();
         for (removed, reader) in care.concerns.removes.iter().zip(readers) {
             for source in removed.columns.iter().filter(|source| reader.reads.contains(&source.id)) {
@@ -217,7 +217,8 @@ impl<'a> Sources<'a> {
             sources.retain(|source| self.ledger.evidence.get(&source.id) != Some(&Evidence::Accepted));
             let names = Vec::from_iter(sources.iter().map(|source| format!("`{}`", source.column.name)));
             let what = if is_whole_table { table.to_string() } else { format!("{} of {table}", names.join(", ")) };
-            let since = format!("since the tool read it by `{}`", one_line(&reader.sent.sql));
+            let since =
+                format!("since the tool read it by `{}`", one_line(&query_for_display(&reader.sent.sql, dialect)));
             let checksum = |source: &SourceColumn| match self.ledger.evidence.get(&source.id) {
                 Some(Evidence::Checksum(checksum)) => Ok(checksum.clone()),
                 Some(Evidence::Unknown(why)) => {
@@ -257,11 +258,10 @@ impl<'a> Sources<'a> {
             care.conditions.push((COPIED_MEANWHILE, text.to_owned()));
         }
         for key in &care.concerns.restores_keys {
-            let now = self.probe.count(&format!("SELECT COUNT(*) {}", key.orphans)).await?;
-            if let orphans @ 1.. = now.saturating_sub(self.ledger.orphans.get(&key.id).copied().unwrap_or(0)) {
+            if let orphans @ 1.. = self.probe.count(&format!("SELECT COUNT(*) {}", key.orphans)).await? {
                 let text = format!(
-                    "While the foreign key `{}` was off, {} row(s) have lost their parent, or were written without one. Repair \
-                     them, or accept that the key comes back and they stay. This query lists them: SELECT child.* {}",
+                    "The tool has dropped the foreign key `{}` before, and now {} row(s) have no parent. Repair them, or accept \
+                     that the key comes back and they stay. This query lists them: SELECT child.* {}",
                     key.name,
                     thousands(orphans),
                     key.orphans
@@ -273,24 +273,19 @@ impl<'a> Sources<'a> {
     }
 
     /// Notes a statement that is about to be sent. The user has accepted its conditions.
-    pub(super) async fn note(&mut self, care: Care, dialect: Dialect) -> Result<(), ClusterError> {
+    pub(super) async fn note(&mut self, care: Care, dialect: Dialect) {
         let Care { mut sent, concerns, at_risk, .. } = care;
         if concerns.tables.is_empty() || sent.kind == SentKind::Query && self.ledger.has_done(&sent.digest) {
-            return Ok(());
+            return;
         }
         sent.is_done = self.ledger.forget_attempts_at(&sent) && sent.kind == SentKind::Query;
         self.ledger.evidence.extend(at_risk.into_iter().map(|id| (id, Evidence::Accepted)));
         let unseen = concerns.reads.iter().filter(|source| !self.ledger.evidence.contains_key(&source.id));
         self.take_checksums(unseen.cloned().collect()).await;
-        // With the checks on, no orphan has been written lately, and an old one fails the new key anyway.
-        let may_have_orphans = sent.settings.iter().any(|set| set.contains("foreign_key_checks"));
-        for key in &concerns.drops_keys {
-            let count = format!("SELECT COUNT(*) {}", key.orphans);
-            let orphans = if may_have_orphans { self.probe.count(&count).await? } else { 0 };
-            self.ledger.orphans.insert(key.id.clone(), orphans);
-        }
         let Concerns { tables, reads, changes, fill, .. } = concerns;
-        let may_fill = fill.is_some() || tokens(&sent.sql, dialect).iter().any(|it| it.is_word(&sent.sql, "NULL"));
+        // An old column may get NOT NULL after an UPDATE of its NULLs, or of all rows.
+        let has = |word| tokens(&sent.sql, dialect).iter().any(|token| token.is_word(&sent.sql, word));
+        let may_fill = fill.is_some() || has("NULL") || !has("WHERE");
         if sent.kind != SentKind::Query {
             let is_of_rows = sent.kind == SentKind::Rows;
             self.uncommitted.insert(sent.digest.clone(), AfterCommit { changes, fill, dialect, is_of_rows });
@@ -300,7 +295,6 @@ impl<'a> Sources<'a> {
         }
         let (tables, reads) = (tables.iter().map(lower).collect(), reads.into_iter().map(|it| it.id).collect());
         self.ledger.push(Step { sent, tables, reads, is_inherited: false }, may_fill, dialect);
-        Ok(())
     }
 
     /// Finds the writes of clients to what these statements change, before their own writes become visible.
