@@ -90,7 +90,7 @@ pub type Pending<'a, T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send +
 ///
 /// The order of calls for one node is `check`, `remember`, (journal), `drain`, `watch` again and again, `shut`, `watch`,
 /// `admit`.
-/// `drain` and `admit` may be repeated at any time with the same [`Saved`]: they end in the same state.
+/// `drain` and `admit` may be repeated at any time with the same [`SavedState`]: they end in the same state.
 pub trait Balancer: Send + Sync {
     /// What messages call the balancer: `haproxy unix:/run/haproxy/admin.sock`, or its name in the configuration.
     fn label(&self) -> &str;

@@ -10,6 +10,7 @@ use super::{Address, ConfigError, Node};
 #[command(next_help_heading = "Connection")]
 pub struct ConnectionArgs {
     /// All nodes of the cluster: HOST[:PORT], unix:SOCKET, or either after NAME=, separated by commas.
+    #[allow(rustdoc::broken_intra_doc_links, reason = "the brackets are text of `--help`")]
     #[arg(long, value_name = "LIST", value_delimiter = ',', conflicts_with = "node")]
     pub nodes: Vec<String>,
     /// One node of the cluster; it is asked for the others.
@@ -34,6 +35,7 @@ pub struct ConnectionArgs {
     #[arg(long, short = 'p', alias = "password")]
     pub ask_pass: bool,
     /// A MariaDB option file; its [client] group is read. [default: ~/.my.cnf, when it exists]
+    #[allow(rustdoc::broken_intra_doc_links, reason = "the brackets are text of `--help`")]
     #[arg(long, value_name = "FILE")]
     pub defaults_file: Option<PathBuf>,
     /// Encryption: disabled, preferred, required, verify-ca or verify-identity.

@@ -3,7 +3,7 @@
 //! Its folders are layers, and each uses only those before it: `runtime`, `shadow_table`, `pt_osc`, `scratch`, `usage`,
 //! `planner`, `apply`, then `migrate`, `upgrade` and `commands`.
 //!
-//! [`apply`] runs a plan, [`take_over`] one that stopped half-way. Both interpret the
+//! [`apply()`] runs a plan, [`take_over`] one that stopped half-way. Both interpret the
 //! effects of one [`Machine`](crate::run::Machine) and emit [`Event`](crate::event::Event)s.
 
 mod apply;

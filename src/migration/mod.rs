@@ -197,7 +197,7 @@ impl<'a> Migration<'a> {
         names::read(self.path).is_sent_whole
     }
 
-    /// The names that stand in [`Self::plain_sql`] in the places of placeholders, each with the placeholder as it is written. A
+    /// The names that stand in [`Self::code`] in the places of placeholders, each with the placeholder as it is written. A
     /// name that is a part of another one comes after it.
     pub(crate) fn placeholders(&self) -> Vec<(&str, &str)> {
         let pair = |place: &Range<usize>| Some((self.code.get(place.clone())?, self.text.get(place.clone())?));

@@ -1,6 +1,6 @@
 //! SQL text to statements: lossless, and it never fails.
 //!
-//! [`split`] reads a migration file into pieces that, joined, give the file back byte for byte. [`Statement::tokens`]
+//! [`split()`] reads a migration file into pieces that, joined, give the file back byte for byte. [`Statement::tokens`]
 //! reads one statement as a server of the dialect's version would: what an executable comment holds is either
 //! visible or not there.
 //!

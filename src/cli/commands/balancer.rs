@@ -72,6 +72,7 @@ struct Login {
     #[arg(long, short = 'p', alias = "password")]
     ask_pass: bool,
     /// A MariaDB option file; its [client] group is read.
+    #[allow(rustdoc::broken_intra_doc_links, reason = "the brackets are text of `--help`")]
     #[arg(long, value_name = "FILE")]
     defaults_file: Option<PathBuf>,
 }

@@ -73,6 +73,7 @@ pub(crate) struct EndArgs {
 pub(crate) struct Gone {
     /// This load balancer exists no more: nothing is put back there. Take its [[balancer]] out of the configuration
     /// first; repeat it for several.
+    #[allow(rustdoc::broken_intra_doc_links, reason = "the brackets are text of `--help`")]
     #[arg(long = "gone-balancer", value_name = "NAME")]
     pub(crate) balancers: Vec<String>,
 }

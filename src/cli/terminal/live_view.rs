@@ -1,6 +1,6 @@
 //! The picture at the end of the terminal that is redrawn while something goes on.
 //!
-//! There is one for the process. Whoever else writes to the terminal has it taken away first ([`Stderr`]).
+//! There is one for the process. Whoever else writes to the terminal has it taken away first ([`clear`]).
 
 use std::io::{IsTerminal, Write};
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -97,7 +97,7 @@ pub enum PartitionOp {
     Truncate(PartitionNames),
     /// COALESCE PARTITION n
     Coalesce(u32),
-    /// REORGANIZE PARTITION [.. INTO (..)]
+    /// `REORGANIZE PARTITION [.. INTO (..)]`
     Reorganize {
         /// The old ones; empty where none is named.
         names: Vec<Ident>,
@@ -160,26 +160,26 @@ impl PartitionOp {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Operation {
-    /// ADD [COLUMN] [IF NOT EXISTS] column [FIRST | AFTER c]
+    /// `ADD [COLUMN] [IF NOT EXISTS] column [FIRST | AFTER c]`
     AddColumn {
         if_not_exists: bool,
         column: Box<ColumnDef>,
         /// Where it goes; at the end where nothing is written.
         position: Option<ColumnPosition>,
     },
-    /// DROP [COLUMN] [IF EXISTS] c
+    /// `DROP [COLUMN] [IF EXISTS] c`
     DropColumn {
         if_exists: bool,
         name: Ident,
     },
-    /// MODIFY [COLUMN] [IF EXISTS] column [FIRST | AFTER c]
+    /// `MODIFY [COLUMN] [IF EXISTS] column [FIRST | AFTER c]`
     ModifyColumn {
         if_exists: bool,
         column: Box<ColumnDef>,
         /// Where it goes; where it was if nothing is written.
         position: Option<ColumnPosition>,
     },
-    /// CHANGE [COLUMN] [IF EXISTS] old column [FIRST | AFTER c]
+    /// `CHANGE [COLUMN] [IF EXISTS] old column [FIRST | AFTER c]`
     ChangeColumn {
         if_exists: bool,
         old: Ident,
@@ -188,18 +188,18 @@ pub enum Operation {
         /// Where it goes; where it was if nothing is written.
         position: Option<ColumnPosition>,
     },
-    /// ALTER [COLUMN] [IF EXISTS] c SET DEFAULT value
+    /// `ALTER [COLUMN] [IF EXISTS] c SET DEFAULT value`
     SetDefault {
         if_exists: bool,
         column: Ident,
         default: super::DefaultValue,
     },
-    /// ALTER [COLUMN] [IF EXISTS] c DROP DEFAULT
+    /// `ALTER [COLUMN] [IF EXISTS] c DROP DEFAULT`
     DropDefault {
         if_exists: bool,
         column: Ident,
     },
-    /// RENAME COLUMN [IF EXISTS] a TO b
+    /// `RENAME COLUMN [IF EXISTS] a TO b`
     RenameColumn {
         if_exists: bool,
         from: Ident,
@@ -222,7 +222,7 @@ pub enum Operation {
         from: Ident,
         to: Ident,
     },
-    /// ALTER INDEX, ALTER KEY [NOT] IGNORED
+    /// `ALTER INDEX, ALTER KEY [NOT] IGNORED`
     AlterKey {
         if_exists: bool,
         name: Ident,
@@ -239,7 +239,7 @@ pub enum Operation {
         if_exists: bool,
         name: Ident,
     },
-    /// RENAME [TO | AS] t
+    /// `RENAME [TO | AS] t`
     RenameTable(ObjectName),
     /// ADD PERIOD FOR p (s, e)
     AddPeriod {
@@ -271,9 +271,9 @@ pub enum Operation {
     OrderBy(Vec<Expr>),
     DiscardTablespace,
     ImportTablespace,
-    /// ALGORITHM [=] x, in upper case
+    /// `ALGORITHM [=] x`, in upper case
     Algorithm(String),
-    /// LOCK [=] x, in upper case
+    /// `LOCK [=] x`, in upper case
     Lock(String),
     PartitionBy(Box<PartitionBy>),
     RemovePartitioning,

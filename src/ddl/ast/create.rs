@@ -9,7 +9,7 @@ use crate::sql::Span;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CreateSource {
     Like(ObjectName),
-    /// [AS] SELECT, VALUES, TABLE or WITH: the query.
+    /// `[AS] SELECT`, VALUES, TABLE or WITH: the query.
     Query(Span),
 }
 
@@ -85,7 +85,7 @@ pub struct SequenceDef {
     pub sequence: ObjectName,
     pub or_replace: bool,
     pub temporary: bool,
-    /// IF [NOT] EXISTS.
+    /// `IF [NOT] EXISTS`.
     pub if_clause: bool,
     /// `start`, `increment`, `minvalue`, `maxvalue`, `cache`, `cycle`, `restart`, `as`, and table options.
     pub options: Vec<TableOption>,

@@ -6,13 +6,13 @@ use crate::sql::Span;
 /// How rows find their partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PartitionMethod {
-    /// [LINEAR] HASH (expression)
+    /// `[LINEAR] HASH (expression)`
     Hash {
         linear: bool,
         /// Must be an integer.
         expr: Expr,
     },
-    /// [LINEAR] KEY (columns)
+    /// `[LINEAR] KEY (columns)`
     Key {
         linear: bool,
         /// The ALGORITHM in upper case, if it is given by its name and not as 1 or 2.

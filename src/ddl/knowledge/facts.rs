@@ -210,7 +210,7 @@ pub enum Fact {
     AsksForForeignKey,
 
     // --- what follows from those above ---
-    /// IF [NOT] EXISTS leaves something to do.
+    /// `IF [NOT] EXISTS` leaves something to do.
     DoesSomething,
     /// Columns that are kept in the row are added, dropped or moved.
     ChangesStoredColumns,

@@ -78,7 +78,7 @@ impl Cursor<'_> {
         Some(Element::Period(name, start, end, if_not_exists))
     }
 
-    /// PRIMARY KEY, UNIQUE [KEY], FULLTEXT [INDEX], INDEX, ...
+    /// `PRIMARY KEY`, `UNIQUE [KEY]`, `FULLTEXT [INDEX]`, `INDEX`, ...
     fn key_type(&mut self) -> Option<KeyType> {
         if self.eat_all(&["PRIMARY", "KEY"]) {
             return Some(KeyType::Primary);

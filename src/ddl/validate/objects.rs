@@ -179,7 +179,7 @@ fn check_drop_target(scene: &Scene<'_>, name: &ObjectName, refuse: &mut impl FnM
     }
 }
 
-/// Whether IF [NOT] EXISTS or OR REPLACE stands before a name.
+/// Whether `IF [NOT] EXISTS` or OR REPLACE stands before a name.
 fn has_existence_clause(scene: &Scene<'_>, name: Span) -> bool {
     let head = scene.text.get(..name.start as usize).unwrap_or_default();
     let words = tokens(head, scene.profile.settings.dialect);

@@ -24,7 +24,7 @@ pub(crate) struct OwnTrigger {
     digest: Option<String>,
 }
 
-/// Whether a table has its mirror triggers on a node. One that was [`EMPTIED`] has another event.
+/// Whether a table has its mirror triggers on a node. One that was [emptied](EMPTY_TRIGGER_BODY) has another event.
 pub(crate) async fn has_mirrors(session: &mut Session, table: &ShadowTable) -> Result<bool, ClusterError> {
     let there = list_triggers(session, &table.table).await?;
     let mut mirrors = table.rows.mirrors.iter();
@@ -46,7 +46,7 @@ pub(crate) async fn list_triggers(
 }
 
 /// The mirror triggers and stand-ins of `table` that stand on `on`, in the order in which they are dropped. The mirror of
-/// DELETE is last: [`EMPTIED`], it alone would still look like a mirror.
+/// DELETE is last: once [emptied](EMPTY_TRIGGER_BODY), it alone would still look like a mirror.
 pub(crate) async fn temporary_trigger_names(
     session: &mut Session,
     table: &ShadowTable,

@@ -2,7 +2,7 @@
 //!
 //! Several rules may see the same problem of a statement: that the cluster's writes wait for it, say. The one that sees it
 //! worst speaks; among equals the one that knows what to write instead, and then the one that stands first in
-//! [`RULES`](crate::lint::RULES). A finding about something else that mentions the problem along with its own makes the others needless.
+//! [`RULES`]. A finding about something else that mentions the problem along with its own makes the others needless.
 //!
 //! What is the same in several places is reported at the first one.
 

@@ -16,7 +16,7 @@ impl Idempotence {
 }
 
 /// Whether the statement must leave another definition behind when it succeeds. Only where that is certain: something is
-/// added, dropped or renamed, and no IF [NOT] EXISTS allows for it to be done already.
+/// added, dropped or renamed, and no `IF [NOT] EXISTS` allows for it to be done already.
 fn must_change_definition(tree: &Statement, applied: &Applied) -> bool {
     let certain = match &tree.body {
         Body::AlterTable(alter) => !alter.if_exists && alter.operations().any(always_changes_definition),

@@ -4,7 +4,7 @@ use super::Change;
 use crate::ddl::ast::{KeyType, Operation};
 use crate::ddl::knowledge::{Fact, Known};
 
-/// Whether nothing but RENAME, or ENABLE or DISABLE KEYS, is left once IF [NOT] EXISTS has been looked at.
+/// Whether nothing but RENAME, or ENABLE or DISABLE KEYS, is left once `IF [NOT] EXISTS` has been looked at.
 pub(super) fn only_renames_or_switches(change: &Change<'_>) -> bool {
     let names = |operation: &&&Operation| matches!(operation, Operation::RenameTable(_) | Operation::Keys(_));
     let mut others = change.operations.iter().filter(|operation| !names(operation));
@@ -13,7 +13,7 @@ pub(super) fn only_renames_or_switches(change: &Change<'_>) -> bool {
         && change.before.same_but_name(change.after)
 }
 
-/// Whether anything is left of the statement once IF [NOT] EXISTS has been looked at. IF EXISTS of DROP CONSTRAINT,
+/// Whether anything is left of the statement once `IF [NOT] EXISTS` has been looked at. IF EXISTS of DROP CONSTRAINT,
 /// CHANGE COLUMN, RENAME COLUMN, RENAME KEY and ALTER KEY always counts for something (measured).
 pub(super) fn does_something(change: &Change<'_>) -> bool {
     let changed = change.before != change.after;

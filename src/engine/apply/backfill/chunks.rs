@@ -118,7 +118,8 @@ async fn first_mark(
 }
 
 /// How the chunks of a statement begin their transactions. An UPDATE or DELETE gets its rows locked first, so that it
-/// [yields](KeyWalk::yields). The statement itself keeps its timeout: IGNORE or a trigger's handler could swallow the error.
+/// [gives way to clients](KeyWalk::fails_on_locked_row). The statement itself keeps its timeout: IGNORE or a trigger's handler
+/// could swallow the error.
 pub(super) struct ChunkStart {
     begin: String,
     changes_walked_rows: bool,

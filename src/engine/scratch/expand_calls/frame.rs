@@ -83,7 +83,7 @@ impl Frame {
         replaced(sql, &tokens, |at, _| self.local(sql, &tokens, at).map(|(_, local)| (1, local.holder.clone())))
     }
 
-    /// Whether [user variables](Self::with_holders) can replace a row change's locals: each is a number or string, in a place
+    /// Whether [user variables](Self::with_user_variables) can replace a row change's locals: each is a number or string, in a place
     /// where only a value can stand. It then needs no block, so the plan can analyze it and run it in chunks.
     pub(super) fn can_use_user_variables(&self, sql: &str) -> bool {
         const SUBSTITUTABLE_TYPES: &[&str] =
