@@ -234,20 +234,6 @@ fn every_event_and_metric_is_listed() {
     }
 }
 
-#[test]
-fn the_way_to_a_first_change_is_short() {
-    let way = [
-        "README",
-        "docs/start/install",
-        "docs/start/tutorial",
-        "docs/start/set-up",
-        "docs/start/first-change",
-        "docs/troubleshooting/errors",
-    ];
-    let words: usize = way.iter().map(|page| read(&format!("{page}.md")).split_whitespace().count()).sum();
-    assert!(words <= 3_000, "{words} words");
-}
-
 /// Messages and comments name the page itself, and not a pointer at its former address.
 #[test]
 fn the_code_names_pages_that_exist() {

@@ -1,7 +1,4 @@
 //! The state of a running schema change: the plan, the sessions with the nodes, and the run.
-//!
-//! A step takes only the fields of [`Context`] that it uses, so its signature shows what it can touch. The whole is for
-//! those that use most of it: drivers, and steps that send DDL or may pause.
 
 mod aborts;
 pub(crate) mod copy_state;

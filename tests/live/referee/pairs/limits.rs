@@ -8,6 +8,9 @@ use super::migrations::Kind;
 use crate::referee::case::Case;
 use crate::referee::snapshot::Difference;
 
+/// How the plan of a statement under `migrate` shows that it replays an earlier fill.
+pub const LATE_REPLAY: &str = "\"earlier\":{\"fill\"";
+
 pub struct Limit {
     pub name: &'static str,
     /// Whether a combination is one of which the limit speaks. Its case then names the limit.
@@ -50,6 +53,7 @@ pub const LIMITS: &[Limit] = &[
         applies: |it| !it.all(|it| it.triggers_write).is_empty() && matches!(it.shape.kind, Kind::Move | Kind::Fill),
         excuses: Excuse::Row(|evidence, row| {
             let has_replay = evidence.plan_gives("backfill-replayed")
+                || evidence.plans.contains(LATE_REPLAY)
                 || evidence.was_stopped && evidence.plan_gives("replays_only_after_stop");
             has_replay && evidence.lists("triggers write", row) && row.is_surplus()
         }),

@@ -6,7 +6,7 @@ use futures_util::future::try_join_all;
 use galera_schema::sandbox::Node;
 use mysql_async::prelude::Queryable;
 
-use super::limits::{Evidence, excuse_for_stop, written_by_backfill};
+use super::limits::{Evidence, LATE_REPLAY, excuse_for_stop, written_by_backfill};
 use super::operator::{Attempt, Story, operate};
 use crate::referee::case::Case;
 use crate::referee::client::Ledger;
@@ -28,8 +28,12 @@ const COMMIT_UNKNOWN: &str = "it is unknown whether it was committed";
 const STATED_ERRORS: [(u16, &str); 2] = [(1020, "Record has changed"), (1064, "has an error in its body")];
 
 /// Methods, by what the plans in the journal or the program's lines say.
-const PLANNED: [(&str, &str); 3] =
-    [("new-column", "galera_schema_new_"), ("replay", "\"backfill-replayed\""), ("fence", "\"writes-fenced\"")];
+const PLANNED: [(&str, &str); 4] = [
+    ("new-column", "galera_schema_new_"),
+    ("replay", "\"backfill-replayed\""),
+    ("replay", LATE_REPLAY),
+    ("fence", "\"writes-fenced\""),
+];
 const PRINTED: [(&str, &str); 5] = [
     ("toi", "all   answered in"),
     ("rsu", "out of rotation"),
@@ -141,6 +145,10 @@ impl Hearing<'_> {
             return Ok(Verdict::spoilt(wrong, found.join("; ")));
         }
         let Findings { mut faults, mut limits } = match &end {
+            // The fill lacks the writes of which the question speaks.
+            End::Declined { .. } if self.story.last().says("[copied-meanwhile]") => {
+                self.compare_source(&after[0]).await?
+            }
             End::Declined { ran, .. } => self.compare(&after[0], ran).await?,
             End::Aborted => self.compare_source(&after[0]).await?,
             End::Undone => Findings::default(),
@@ -240,7 +248,7 @@ impl Hearing<'_> {
         Ok(Findings { faults: summary(&unexcused), limits })
     }
 
-    /// After `abort` any number of statements may have run, the last in part. Apart from what they fill, `t` must hold each write.
+    /// Any number of statements may have run, after `abort` the last in part. Apart from what they fill, `t` must hold each write.
     async fn compare_source(&self, ours: &Snapshot) -> Result<Findings, Trouble> {
         let (migration, writes) = (&self.case.migration, self.writes());
         let mut twins = Vec::new();
