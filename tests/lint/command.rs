@@ -117,6 +117,26 @@ fn standard_input_may_have_a_name() {
 }
 
 #[test]
+fn what_a_framework_has_not_printed_does_not_pass() {
+    const PYTHON: &str = "--\n-- Raw Python operation\n--\n-- THIS OPERATION CANNOT BE WRITTEN AS SQL\n";
+    const BEFORE_DJANGO_4: &str =
+        "--\n-- MIGRATION NOW PERFORMS OPERATION THAT CANNOT BE WRITTEN AS SQL:\n-- Raw Python operation\n";
+    let dir = folder(&[]);
+    let beside_sql = format!("CREATE TABLE t (id INT PRIMARY KEY);\n{PYTHON}");
+    for (input, code, is_unread) in [
+        ("", 2, false),
+        ("\n", 2, false),
+        ("-- (no-op)\n", 0, false),
+        (PYTHON, 1, true),
+        (BEFORE_DJANGO_4, 1, true),
+        (&beside_sql, 0, true),
+    ] {
+        let output = with_input(dir.path(), &["lint", "-"], input);
+        assert_eq!((output.status.code(), out(&output).contains("not-read")), (Some(code), is_unread), "{output:?}");
+    }
+}
+
+#[test]
 fn json_is_what_the_contract_says() {
     let dir = folder(&[("a.sql", "-- é\n\tDROP TABLE t;\n")]);
     let report = json(&schema(dir.path(), &["lint", "--format", "json"]));

@@ -60,6 +60,12 @@ impl Input {
     pub(super) fn read(&self) -> Result<(String, Vec<usize>, bool), Failure> {
         let (bytes, is_exact) = read_saved(self.path.as_deref())
             .map_err(|error| Failure::usage(format!("{} cannot be read: {error}.", self.name)))?;
+        // An empty file may be meant so. A pipe is empty when the program before it has failed.
+        if bytes.trim_ascii().is_empty() && !self.path.as_deref().is_some_and(Path::is_file) {
+            let name = if self.path.is_some() { &self.name } else { "Standard input" };
+            return Err(Failure::usage(format!("{name} is empty, so nothing was checked."))
+                .hint("The command that should print the SQL may have failed."));
+        }
         Ok(match String::from_utf8(bytes) {
             Ok(text) => (text, Vec::new(), is_exact),
             Err(error) => {
