@@ -6,8 +6,8 @@ use crate::report::one_line;
 
 #[rustfmt::skip]
 pub(super) const CODES: &[&str] = &[
-    "ascii-only", "audit-crash", "backup", "balancer-on-host", "can-start", "cluster-hang", "constraints-renamed",
-    "conversion-window",
+    "ascii-only", "audit-crash", "backup", "balancer-on-host", "beside-framework", "can-start", "cluster-hang",
+    "constraints-renamed", "conversion-window",
     "copied-meanwhile", "copy-may-drop-rows", "data-loss", "disk-space", "drop-all", "dropped-column-unused",
     "edited-file", "error-log", "foreign-key-gap", "generated-column-unused", "host-is-the-nodes",
     "keep-client-values", "known-bad-versions",

@@ -21,6 +21,7 @@ pub fn tests() -> Vec<Test> {
         test!(Full, a_baseline_is_named_by_its_folder),
         test!(Quick, history_is_never_replayed),
         test!(Full, files_with_only_their_own_tables_need_no_flag),
+        test!(Quick, a_folder_lives_beside_a_framework),
         test!(Quick, a_changelog_grows),
         test!(Full, a_named_file_that_has_run_is_named),
         test!(Full, an_aborted_run_records_what_stays),
@@ -425,5 +426,26 @@ async fn each_tenant_has_a_session_of_its_own() -> Result<(), Error> {
         );
         assert_eq!(value(&sandbox, &query).await?, format!("{n}{name}"));
     }
+    Ok(())
+}
+
+async fn a_folder_lives_beside_a_framework() -> Result<(), Error> {
+    let sandbox = shared().await;
+    database(&sandbox, "shop").await;
+    sandbox.nodes()[0].execute_in("shop", COUPONS.1).await?;
+    let folder = Folder::of(&[BONUS]);
+    // The table of Django cannot be read, and that of Rails lists other files.
+    for table in ["django_migrations", "schema_migrations"] {
+        let made = format!(
+            "drop table if exists django_migrations; create table {table} (version int primary key) select 7 version"
+        );
+        sandbox.nodes()[0].execute_in("shop", &made).await?;
+        let said = folder.apply(&sandbox, &[]).expect_code(3).stderr;
+        assert!(said.contains("--accept beside-framework") && !said.contains("--take-over"), "{said}");
+    }
+    folder.apply(&sandbox, &["--accept", "beside-framework"]).expect_code(0);
+    folder.write(DOUBLE);
+    folder.apply(&sandbox, &[]).expect_code(0);
+    assert_eq!(credit(&sandbox).await?, "220");
     Ok(())
 }

@@ -24,6 +24,8 @@ use crate::text::shell_word;
 
 /// The check that names applied files which the folder lacks.
 const MISSING_FILES: &str = "missing-files";
+/// Accepting this code begins a folder of its own in a database that a framework migrates too.
+const BESIDE_FRAMEWORK: &str = "beside-framework";
 
 impl Selector<'_> {
     pub(super) async fn of_folder(
@@ -50,6 +52,7 @@ impl Selector<'_> {
             let is_in_use = tables.iter().any(|it| is_of_application(it));
             if taken.files.is_empty()
                 && is_in_use
+                && !(self.is_beside_framework() && tables.iter().any(|table| is_version_table(table)))
                 && !target.knows_position(files)
                 && !touch_only_their_own(&self.request.texts, tables, self.dialect)
             {
@@ -78,7 +81,7 @@ impl Selector<'_> {
         ledger: &Ledger,
     ) -> Result<Taken, Failure> {
         let readable = Vec::from_iter(tables.iter().filter(|table| version_query(table, &[]).is_some()));
-        let any = tables.iter().find(|table| VERSION_TABLES.contains(&table.to_lowercase().as_str()));
+        let any = tables.iter().find(|table| is_version_table(table));
         let version_table = readable.first().copied().or(any);
         let refused = |text: String| Failure::refused(format!("{text} Nothing was changed."));
         match (baseline, version_table) {
@@ -94,18 +97,43 @@ impl Selector<'_> {
             }
             (Baseline::VersionTable, Some(table)) => {
                 let table = TableName::new(database, table);
-                let listed = self.version_rows(&table).await?.ok_or_else(|| "Its form is not known.".to_owned());
                 let not_read =
                     |why| refused(format!("The version table {table} cannot be taken over. {why}")).hint(BY_BASELINE);
-                Ok(Taken { files: listed.and_then(|rows| listed_files(&rows, files)).map_err(not_read)?, named: None })
+                Ok(Taken { files: self.files_listed_in(&table, files).await?.map_err(not_read)?, named: None })
             }
+            (Baseline::None, Some(_)) if self.is_beside_framework() => Ok(Taken::default()),
             // Two records of one history would contradict each other.
             (Baseline::None, Some(table)) => {
+                let listed = self.files_listed_in(&TableName::new(database, table), files).await?;
+                let without_it = match listed {
+                    Ok(_) if readable.len() == 1 => "add `--take-over`",
+                    _ => "name the last file that the database has with `--baseline FILE`",
+                };
                 Err(refused(format!("A framework records the migrations of `{database}` in the table `{table}`."))
-                    .hint("To go on with it, run it through `schema migrate`. To go on without it, add `--take-over`."))
+                    .hint(format!(
+                        "To go on with it, run it through `schema migrate`. To go on without it, {without_it}."
+                    ))
+                    .hint(format!(
+                        "If this folder is not the framework's, and none of its files has run without `schema`, add \
+                         `--accept {BESIDE_FRAMEWORK}`."
+                    )))
             }
             (_, None) => Ok(Taken::default()),
         }
+    }
+
+    fn is_beside_framework(&self) -> bool {
+        self.request.accepted.iter().any(|code| code == BESIDE_FRAMEWORK)
+    }
+
+    /// The indexes in `files` of those that a version table lists as applied, or why it cannot be taken over.
+    async fn files_listed_in(
+        &self,
+        table: &TableName,
+        files: &[Candidate<'_>],
+    ) -> Result<Result<BTreeSet<usize>, String>, Failure> {
+        let rows = self.version_rows(table).await?.ok_or_else(|| "Its form is not known.".to_owned());
+        Ok(rows.and_then(|rows| listed_files(&rows, files)))
     }
 
     /// The refusal for a database that may have had the files by other means.
@@ -199,7 +227,11 @@ const BY_BASELINE: &str =
 
 /// False for a framework's version table, and for what this program keeps of a dropped table.
 fn is_of_application(table: &str) -> bool {
-    !VERSION_TABLES.contains(&table.to_lowercase().as_str()) && !table.starts_with("galera_schema_")
+    !is_version_table(table) && !table.starts_with("galera_schema_")
+}
+
+fn is_version_table(table: &str) -> bool {
+    VERSION_TABLES.contains(&table.to_lowercase().as_str())
 }
 
 async fn pairs(session: &mut Session, sql: &str) -> Result<Vec<(String, String)>, ClusterError> {
