@@ -405,7 +405,7 @@ impl<'a> Planning<'a> {
         findings.splice(..0, absent::finding(plan));
         findings.extend_from_slice(&tables.findings);
         findings.extend(tenants::differences(plan, &tables.definitions));
-        findings.extend(writer::findings(connector, settings, plan).await);
+        findings.extend(writer::findings(connector, settings, plan, self.choices.aside).await);
         // A node that is not ready explains this error, and has a finding of its own.
         if let Err(error) = &self.revertible_swaps
             && findings.iter().all(|it| it.verdict < Verdict::Failed)

@@ -60,11 +60,17 @@ pub(super) async fn assign_writer_and_order(
     plan.nodes = roll_order::roll_order(nodes, plan.writer.as_ref());
 }
 
-/// Findings about the platform and the clients before a roll. Unreachable nodes are left to another check.
-pub(super) async fn findings(connector: &Connector, settings: &Settings, plan: &Plan) -> Vec<Finding> {
+/// Findings about the platform and the clients before a roll. Unreachable nodes are left to another check. `aside` lists
+/// sessions that are no clients.
+pub(super) async fn findings(
+    connector: &Connector,
+    settings: &Settings,
+    plan: &Plan,
+    aside: &[(String, u64)],
+) -> Vec<Finding> {
     let Some(fleet) = fleet(connector, settings).filter(|_| plan.rolls()) else { return Vec::new() };
     let mut found = platform::findings(connector, settings, &fleet).await;
-    found.extend(of_clients(connector, &fleet, plan).await);
+    found.extend(of_clients(connector, &fleet, plan, aside).await);
     found.extend(roll_order::writer_move_finding(plan));
     found
 }
@@ -110,7 +116,7 @@ pub(super) async fn staying_clients(
             return Vec::new();
         }
         let look = async |session: &mut Session| {
-            let ours = aside.iter().filter(|(at, _)| *at == node.name).map(|(_, thread)| *thread).collect();
+            let ours = threads_on(&node.name, aside);
             let mut list = ProcessList::new(session, ours, monitors.clone(), &policy.ignore_users);
             clients_that_stay(async || writing_clients(&mut list).await, policy, time).await
         };
@@ -125,7 +131,11 @@ pub(super) async fn staying_clients(
     })
 }
 
-async fn of_clients(connector: &Connector, fleet: &Fleet, plan: &Plan) -> Vec<Finding> {
+fn threads_on(node: &str, sessions: &[(String, u64)]) -> Vec<u64> {
+    sessions.iter().filter(|(at, _)| at == node).map(|(_, thread)| *thread).collect()
+}
+
+async fn of_clients(connector: &Connector, fleet: &Fleet, plan: &Plan, aside: &[(String, u64)]) -> Vec<Finding> {
     // This first request also shows whether the balancers answer at all.
     let monitors = timeout(BALANCER_TIMEOUT, fleet.monitors()).await.ok().and_then(Result::ok);
     let Some(monitors) = monitors else { return Vec::new() };
@@ -134,7 +144,7 @@ async fn of_clients(connector: &Connector, fleet: &Fleet, plan: &Plan) -> Vec<Fi
             let mut others = monitors.clone();
             // Sessions of our own account are no clients, such as the one that holds the lease of `schema migrate`.
             others.extend(session.account().split('\'').nth(1).map(ToOwned::to_owned));
-            detect_balancer_bypass(session, fleet, plan, others).await
+            detect_balancer_bypass(session, fleet, plan, others, aside).await
         };
         connector.observe(node, look).await.unwrap_or_default()
     };
@@ -147,9 +157,10 @@ async fn detect_balancer_bypass(
     fleet: &Fleet,
     plan: &Plan,
     others: Vec<String>,
+    aside: &[(String, u64)],
 ) -> Result<Option<Finding>, ClusterError> {
     let node = session.node().to_owned();
-    let mut list = ProcessList::new(session, Vec::new(), others, &plan.policy.ignore_users);
+    let mut list = ProcessList::new(session, threads_on(&node, aside), others, &plan.policy.ignore_users);
     let before = writing_clients(&mut list).await?;
     if before.is_empty() {
         return Ok(None);
