@@ -411,6 +411,9 @@ fn revertible_swap(swap: &RevertibleSwap, obstacle: Option<&str>, style: Style) 
         return format!("{} {}", style.warn("!"), printable(&text));
     }
     let text = match obstacle {
+        _ if swap.is_gone => format!(
+            "The old table of {names} is gone, as after a restore. `schema purge` or the next run removes what is left of it."
+        ),
         _ if swap.has_expired => format!(
             "The old table of {names} has expired, and is still there. `schema purge` or the next run drops it."
         ),

@@ -31,11 +31,12 @@ pub(crate) async fn read(session: &mut Session, journal: &str) -> Result<Vec<Rev
         let damaged = |error| ClusterError::Unsupported(format!("A row in {journal}.kept_swap is damaged: {error}"));
         let stored = serde_json::from_str::<serde_json::Value>(&row.get::<String>(0)?);
         let swap = stored.and_then(|stored| RevertibleSwap::deserialize(&stored)).map_err(damaged)?;
-        let mut has_expired = row.get(2)?;
+        let mut is_gone = false;
         for old in &swap.tables {
-            has_expired |= !exists(session, &old.back.shadow()).await?;
+            is_gone |= !exists(session, &old.back.shadow()).await?;
         }
-        swaps.push(RevertibleSwap { until: row.get(1)?, has_expired, ..swap });
+        let has_expired = is_gone || row.get(2)?;
+        swaps.push(RevertibleSwap { until: row.get(1)?, has_expired, is_gone, ..swap });
     }
     Ok(swaps)
 }

@@ -22,6 +22,9 @@ pub struct RevertibleSwap {
     /// `keep_old` has expired, or somebody has dropped an old table. The next run drops the rest without asking.
     #[serde(skip)]
     pub has_expired: bool,
+    /// An old table no longer exists, as after a restore.
+    #[serde(skip)]
+    pub is_gone: bool,
     /// Why all writes to the tables in use fail, where `status` has found that.
     #[serde(skip)]
     pub fault: Option<String>,

@@ -70,6 +70,7 @@ impl ShadowTableDriver<'_> {
             tables,
             until: String::new(),
             has_expired: false,
+            is_gone: false,
             fault: None,
             unseen: None,
         };
