@@ -252,10 +252,7 @@ async fn of_locks_that_do_not_show() -> Result<(), Error> {
                 && finding["saw"].as_str().unwrap().contains(words)
         })
     };
-    assert!(
-        said("`metadata_lock_info` is not loaded") && said("checks.t was in use at every look on node n2"),
-        "{plan:#}"
-    );
+    assert!(said("`metadata_lock_info` is not loaded") && said("checks.t is in constant use on node n2"), "{plan:#}");
     // But the statement is not sent into it.
     let refused = schema_with(config.path(), &["apply", "-e", CHEAP]).expect_code(3);
     assert!(refused.stderr.contains("n2: checks.t is in use all the time"), "{}", refused.stderr);

@@ -32,7 +32,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
         let happens = if again {
             "the running application reads and writes the new column of the old name, without an error"
         } else {
-            "from then on the running application fails, and until then the next one does"
+            "the running release fails after this statement, and the new release fails before it"
         };
         let message = format!("{} of {} becomes {}: {happens}.", quoted(from), unit.quoted(&alter.table), quoted(to));
         let draft = sink

@@ -70,7 +70,7 @@ fn report_hidden_lock_signs(input: &CheckInput<'_>, name: &str, facts: &NodeFact
     for table in facts.in_use.iter().filter(|table| input.concerns(table)) {
         notes.warn(
             name,
-            format!("{table} was in use at every look on node {name}; it is unknown whether LOCK TABLES is the cause."),
+            format!("{table} is in constant use on node {name}. That is normal under load, but a LOCK TABLES would look the same."),
             "This is checked again before a statement is sent to all nodes.",
         );
     }
