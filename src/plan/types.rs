@@ -532,6 +532,11 @@ impl Plan {
         self.accepted.iter().any(|accepted| accepted == code)
     }
 
+    /// The method that names a tool's statement. Where several statements replace it, those in TOI only prepare or clean up.
+    pub(crate) fn main_method(&self) -> Method {
+        self.passes.iter().map(|pass| pass.method).rfind(|method| *method != Method::Toi).unwrap_or(Method::Toi)
+    }
+
     /// The data loss of DELETEs without WHERE that need no consent, because `confirm_delete_all` is off.
     pub(crate) fn delete_all_losses(&self) -> impl Iterator<Item = Destroyed> {
         self.statements.iter().filter(|one| one.destroys.is_empty()).filter_map(|one| one.deletes.as_ref()?.loss())

@@ -178,6 +178,7 @@ fn the_history_and_a_stop_at_80_columns() {
         algorithm: None,
         estimate: crate::plan::Estimate { total_seconds: Some(0.02), ..Default::default() },
         measured: vec![super::run::NodeSeconds { node: None, seconds: 0.01 }],
+        copy_seconds: None,
     };
     let run = super::run::PastRun {
         run: "20261226-020425-2c6a48".into(),
@@ -187,6 +188,7 @@ fn the_history_and_a_stop_at_80_columns() {
         partly_applied: false,
         reverts: None,
         reverted_by: Some("20261226-031500-91d0e7".into()),
+        within: None,
         title: "ALTER TABLE shop.orders (2 statements), CREATE INDEX shop.orders, ALTER TABLE shop.customers".into(),
         holder: "ada@deploy (process 7)".into(),
         started: "2026-12-26 02:04:25.182077".into(),

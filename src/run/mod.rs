@@ -38,6 +38,7 @@ mod statement_state;
 mod summary;
 mod survey;
 mod survey_verdict;
+mod tally;
 
 pub use action::{Action, Answer, Before, Begun, Command, Effect, Input, Seen};
 pub use direction::Direction;
@@ -53,6 +54,7 @@ pub use state::{Fault, FaultKind, Goal, Node, Rotation, State, WayOn};
 pub(crate) use statement_state::in_words;
 pub use statement_state::{StatementResult, StatementState};
 pub use summary::Measured;
+pub use tally::Tally;
 
 /// The earlier name of [`Rotation`].
 pub type Place = Rotation;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{Outcome, Standing};
+use super::{Outcome, Standing, Tally};
 
 /// How long one statement took.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -35,6 +35,8 @@ pub(crate) struct RunSummary {
     /// The passes that have copied a table, each with its whole time.
     pub(crate) copy_seconds: Vec<(usize, f64)>,
     pub(crate) stall_overrun: Option<String>,
+    /// Only a run of `migrate` has one.
+    pub(crate) tally: Option<Tally>,
     pub(crate) apply_seconds: Option<f64>,
     pub(crate) upgrade_seconds: Option<f64>,
     /// By node, then by the name of the step.
@@ -58,6 +60,7 @@ impl RunSummary {
             measured: or_default(&stored["measured"]),
             copy_seconds: or_default(&stored["copy_seconds"]),
             stall_overrun: or_default(&stored["stall_overrun"]),
+            tally: or_default(&stored["tally"]),
             apply_seconds: or_default(&stored["seconds"]["total"]),
             upgrade_seconds: or_default(&stored["wall_seconds"]),
             upgrade_step_seconds: or_default(&stored["seconds"]),

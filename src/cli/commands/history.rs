@@ -8,16 +8,18 @@ use serde_json::json;
 use crate::cli::Global;
 use crate::cli::terminal::{output, screen};
 use crate::cluster::Connector;
-use crate::cluster::journal::{Journal, RunRow};
+use crate::cluster::journal::{ENCLOSING_RUN_FIELD, Journal, RunRow};
 use crate::config::ConnectionArgs;
+use crate::engine::migrate::{Journalled, statements_of};
 use crate::engine::open_run;
 use crate::engine::runtime::past_runs::results;
 use crate::failure::{ExitCode, Failure};
 use crate::plan::files::footprint::RunFootprint;
+use crate::plan::{Pass, Plan};
 use crate::report;
-use crate::report::run::{NodeSeconds, PastRun, PastStatement};
+use crate::report::run::{NodeSeconds, PastRun, PastStatement, ToolStatement};
 use crate::report::track::Chunk;
-use crate::run::{RunState, RunSummary, StatementResult, StatementState};
+use crate::run::{RunKind, RunState, RunSummary, StatementResult, StatementState};
 
 /// Past runs, from the cluster's own journal, newest first.
 #[derive(Debug, clap::Args)]
@@ -59,8 +61,11 @@ async fn history(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     let settings = global.settings(&args.connection)?;
     let connector = Connector::open(&settings).await?;
     let mut journal = Journal::new(connector.clone(), &settings.journal.database);
-    let limit = if args.run.is_some() { u32::MAX } else { args.limit };
-    let mut runs = journal.history(limit).await?;
+    let mut runs = match (&args.run, args.format) {
+        (Some(_), _) => journal.history(u32::MAX).await?,
+        (None, Format::Human) => journal.history_of_commands(args.limit).await?,
+        (None, Format::Json | Format::Sql) => journal.history(args.limit).await?,
+    };
     if args.format == Format::Human && runs.iter().any(RunRow::is_open) {
         output::note_open_run(&open_run(&connector, &settings).await);
     }
@@ -68,7 +73,9 @@ async fn history(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     if let Some(id) = &args.run {
         let ids: Vec<&str> = runs.iter().map(|run| run.id.as_str()).collect();
         let whole = crate::cli::run_id::resolve_partial_id(&ids, id)?.to_owned();
-        runs.retain(|run| run.id == whole);
+        let is_its_statement = |run: &RunRow| args.format == Format::Sql && run.plan[ENCLOSING_RUN_FIELD] == whole;
+        runs.retain(|run| run.id == whole || is_its_statement(run));
+        runs.reverse();
     }
     let (mut shown, mut scripts) = (Vec::new(), Vec::new());
     for run in &runs {
@@ -80,14 +87,40 @@ async fn history(args: Args, global: &Global) -> Result<ExitCode, Failure> {
         }
         shown.push(past_run(run, &results(&mut journal, run).await?, reverts.remove(&run.id)));
     }
+    let statements = match &runs[..] {
+        [run] if run.kind == RunKind::Migrate && args.format == Format::Human => {
+            tool_statements(&mut journal, &run.id).await?
+        }
+        _ => Vec::new(),
+    };
     journal.close().await;
     match args.format {
         Format::Json => output::print_json(&json!({ "v": 1, "runs": shown }))?,
         Format::Sql => output::print(&scripts.join("\n"))?,
         Format::Human if runs.is_empty() => output::print("No run yet.")?,
-        Format::Human => output::print_folded(&report::run::history(&shown, screen::of_stdout()))?,
+        Format::Human => {
+            let page = report::run::history(&shown, screen::of_stdout()) + &report::run::tool_statements(&statements);
+            output::print_folded(&page)?;
+        }
     }
     Ok(ExitCode::Done)
+}
+
+/// The statements of a `migrate` command, each with its run.
+async fn tool_statements(journal: &mut Journal, command: &str) -> Result<Vec<ToolStatement>, Failure> {
+    let mut all = Vec::new();
+    for statement in statements_of(journal, command).await? {
+        let (plan, run) = match statement {
+            Journalled::Sent(plan) => (*plan, None),
+            Journalled::Run(run) => match Plan::deserialize(&run.plan) {
+                Ok(plan) => (plan, Some(past_run(&run, &results(journal, &run).await?, None))),
+                Err(_) => continue,
+            },
+        };
+        let sql = plan.sent.as_ref().filter(|_| !plan.rolls_back).or(plan.statements.last().map(|it| &it.source.sql));
+        all.push(ToolStatement { sql: sql.cloned().unwrap_or_default(), method: plan.main_method(), run });
+    }
+    Ok(all)
 }
 
 /// By the id of a run, the revert that has taken it back and was not reverted itself. `runs` has the newest first.
@@ -108,11 +141,15 @@ fn past_run(run: &RunRow, results: &[StatementResult], reverted_by: Option<Strin
     let states: HashMap<usize, StatementState> = results.iter().map(|it| (it.index, it.state)).collect();
     let planned = Vec::<PastStatement>::deserialize(&run.plan["statements"]).ok();
     let predicted_seconds = planned.as_ref().and_then(|all| all.iter().map(|it| it.estimate.total_seconds).sum());
-    let (mut statements, measured) = (planned.unwrap_or_default(), RunSummary::read(&run.summary).measured);
+    let mut statements = planned.unwrap_or_default();
+    let RunSummary { measured, copy_seconds, .. } = RunSummary::read(&run.summary);
+    let passes = Vec::<Pass>::deserialize(&run.plan["passes"]).unwrap_or_default();
     for statement in &mut statements {
         statement.state = states.get(&statement.index).copied();
         let of_it = measured.iter().filter(|one| one.statement == statement.index);
         statement.measured = of_it.map(|one| NodeSeconds { node: one.node.clone(), seconds: one.seconds }).collect();
+        let pass = passes.iter().position(|pass| pass.statements.contains(&statement.index));
+        statement.copy_seconds = copy_seconds.iter().find(|(copy, _)| Some(*copy) == pass).map(|(_, seconds)| *seconds);
     }
     let mut outcome = run.summary.clone();
     if let Some(fields) = outcome.as_object_mut() {
@@ -126,6 +163,7 @@ fn past_run(run: &RunRow, results: &[StatementResult], reverted_by: Option<Strin
         partly_applied: run.state != RunState::Done && results.iter().any(|result| result.state.has_left_change()),
         reverts: run.plan["reverts"].as_str().map(str::to_owned),
         reverted_by,
+        within: run.plan[ENCLOSING_RUN_FIELD].as_str().map(str::to_owned),
         title: crate::engine::title_of(run),
         holder: run.holder.clone(),
         started: run.started.clone(),

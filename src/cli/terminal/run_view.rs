@@ -2,6 +2,7 @@
 
 use std::collections::HashSet;
 use std::io::{ErrorKind, Write};
+use std::time::Instant;
 
 use super::hang_view::HangView;
 use super::live_view::{self, Live};
@@ -14,7 +15,10 @@ use crate::engine::runtime::signals::ignores_hangup;
 use crate::engine::{self, Listener, Recorder, now};
 use crate::event::{Aborts, Event, EventSink, Seconds, Stamped, UpgradeEvent};
 use crate::failure::{ExitCode, Failure};
-use crate::report::run::{COPY_PROVEN, Line, answer, matters_after_run, ndjson, show};
+use crate::plan::Plan;
+use crate::report::run::{
+    Brief, COPY_PROVEN, Deploy, Line, answer, deploy_summary, matters_after_run, ndjson, show, statement_line,
+};
 use crate::report::{self, Style};
 use crate::run::{Ending, Outcome, Standing};
 
@@ -42,7 +46,9 @@ pub(crate) struct RunView {
     format: RunFormat,
     quiet: bool,
     verbose: bool,
-    brief: report::run::Brief,
+    brief: Brief,
+    /// The start of `migrate`, whose runs share one clock.
+    deploy_began: Option<Instant>,
     style: Style,
     live: Option<Live>,
     /// The lines that stay on the terminal when the picture goes.
@@ -87,7 +93,8 @@ impl RunView {
             format,
             quiet,
             verbose: global.verbose > 0,
-            brief: report::run::Brief::default(),
+            brief: Brief::default(),
+            deploy_began: None,
             style,
             live,
             kept,
@@ -102,6 +109,12 @@ impl RunView {
             standing: None,
             is_closed: false,
         }
+    }
+
+    /// The view of `migrate`: one log for all statements of the tool.
+    pub(crate) fn of_deploy(global: &Global) -> Self {
+        let view = Self::new(RunFormat::Human, global);
+        Self { brief: Brief::below_statement_lines(), deploy_began: Some(Instant::now()), ..view }
     }
 
     /// A watch that reports in the format of this view.
@@ -141,17 +154,35 @@ impl RunView {
         // The end has a table of where it stands.
         match line.filter(|_| !self.quiet && !matches!(event.event, Event::Standing(_))) {
             Some(Line::Log(text)) if self.live.is_some() && (is_output || self.keeps_line_of(&event.event)) => {
-                self.kept.push(text)
+                self.keep(text);
             }
             _ if self.live.is_some() => {}
             // What goes on needs a line now and then, to show that it does.
             Some(Line::Progress(_)) if event.at - self.printed < QUIET_LOG_SECONDS => {}
             Some(Line::Log(text) | Line::Progress(text)) => {
-                self.printed = event.at;
-                live_view::clear();
-                self.write(anstream::stderr(), &format!("{}\n", report::page(&text)));
+                self.print(&text, event.at);
             }
             None => {}
+        }
+    }
+
+    fn print(&mut self, line: &str, at: f64) {
+        self.printed = at;
+        live_view::clear();
+        self.write(anstream::stderr(), &format!("{}\n", report::page(line)));
+    }
+
+    /// Lets a line outlast the picture. Under `migrate` it cannot wait for the end: it belongs among the tool's own lines.
+    fn keep(&mut self, line: String) {
+        self.kept.push(line);
+        if self.deploy_began.is_some() {
+            self.print_kept();
+        }
+    }
+
+    fn print_kept(&mut self) {
+        for line in self.kept.drain(..) {
+            output::note(&output::for_terminal(&std::io::stderr(), &line, INDENT));
         }
     }
 
@@ -174,9 +205,7 @@ impl RunView {
     /// The picture goes; what matters of it stays.
     pub(crate) fn clear(&mut self) {
         self.live = None;
-        for line in self.kept.drain(..) {
-            output::note(&output::for_terminal(&std::io::stderr(), &line, INDENT));
-        }
+        self.print_kept();
     }
 
     /// Whether a line of this event is to stay when the picture goes.
@@ -217,15 +246,24 @@ impl RunView {
     }
 
     /// Prints what the runs since the last call have cost the clients.
-    pub(crate) fn report_aborts(&mut self) {
+    fn report_aborts(&mut self) {
         self.stall_overruns.drain(..).for_each(|text| output::note(&text));
         if let Some(Aborts { transactions, usual_per_hour }) = self.aborted.take()
+            && transactions > 0
             && !self.quiet
         {
             output::note(&format!(
-                "The nodes aborted {} meanwhile; usually {usual_per_hour} an hour.",
+                "The nodes aborted {} during the change (error 1213). Their average before it was {usual_per_hour} an hour.",
                 report::count(transactions, "transaction")
             ));
+        }
+    }
+
+    /// Prints the summary of a `migrate` that ends with `exit_code`.
+    pub(crate) fn finish_deploy(&mut self, deploy: &Deploy, exit_code: i32) {
+        self.report_aborts();
+        if !self.quiet {
+            output::note(&deploy_summary(deploy, exit_code, self.style));
         }
     }
 
@@ -271,13 +309,24 @@ impl Listener for RunView {
     fn is_gone(&self) -> bool {
         self.is_closed
     }
+
+    fn tool_statement(&mut self, plan: &Plan) {
+        let Some(began) = self.deploy_began.filter(|_| !self.quiet) else { return };
+        let at = began.elapsed().as_secs_f64();
+        let line = statement_line(plan, at, self.style);
+        if self.live.is_some() { self.keep(line) } else { self.print(&line, at) }
+    }
 }
 
 impl EventSink for RunView {
     fn event(&mut self, event: &Stamped) {
         match &event.event {
             Event::RunFinished { seconds, rows_compared, aborted, stall_overrun, .. } => {
-                self.stall_overruns.extend(stall_overrun.clone());
+                match stall_overrun {
+                    // Only here does it stand below the line of its statement.
+                    Some(text) if self.deploy_began.is_some() => output::note(text),
+                    overrun => self.stall_overruns.extend(overrun.clone()),
+                }
                 // `migrate` has a run for each statement. Only the first knows the usual rate without them.
                 if let Some(more) = *aborted {
                     self.aborted.get_or_insert(Aborts { transactions: 0, ..more }).transactions += more.transactions;
@@ -291,7 +340,10 @@ impl EventSink for RunView {
         }
         match self.format {
             RunFormat::Ndjson => self.write(std::io::stdout().lock(), &ndjson(event)),
-            RunFormat::Human | RunFormat::Sql => self.show(event),
+            RunFormat::Human | RunFormat::Sql => match self.deploy_began {
+                Some(began) => self.show(&Stamped { at: began.elapsed().as_secs_f64(), ..event.clone() }),
+                None => self.show(event),
+            },
         }
         if let Event::RunStarted { .. } = event.event {
             self.detach(&event.run);

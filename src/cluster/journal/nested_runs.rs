@@ -6,7 +6,7 @@ use serde_json::Value;
 use super::{Journal, NewRun, RunRow, WriteError, sql_literal};
 use crate::cluster::lease::Holder;
 use crate::cluster::{ClusterError, quote_text};
-use crate::run::RunKind;
+use crate::run::{RunKind, RunState};
 
 impl Journal {
     /// Begins a run in the name of whoever holds the lease with this token. From then on the lease names that run.
@@ -34,6 +34,13 @@ impl Journal {
         let mut runs = self.runs(u32::MAX, &filter, None).await?;
         runs.reverse();
         Ok(runs)
+    }
+
+    /// Like [`Journal::history`], without the nested runs that have ended.
+    pub(crate) async fn history_of_commands(&mut self, limit: u32) -> Result<Vec<RunRow>, ClusterError> {
+        let open = RunState::OPEN.map(sql_literal).join(", ");
+        let filter = format!("AND (state IN ({open}) OR JSON_VALUE(plan, '$.{ENCLOSING_RUN_FIELD}') IS NULL)");
+        if self.exists().await? { self.runs(limit, &filter, None).await } else { Ok(Vec::new()) }
     }
 
     /// The entries of a run in their order: when each was written, in UTC, and its body.

@@ -63,8 +63,8 @@ mod command {
 
 const LOAD_DATA_NOT_ALONE: &str = "LOAD DATA LOCAL stands in one command with a schema change or a large change of rows. Nothing was run. Send it alone.";
 const ONE_NODE_COMMENT_REFUSAL: &str = "Only one node would run what stands in a comment /*!99997 .. */. Leave it out.";
-const CLIENT_GONE: &str = "The tool has closed its connection during a change, perhaps at a timeout of its own. The change is \
-    finished all the same, and the tool's next start skips it.";
+const CLIENT_GONE: &str = "The tool has closed its connection while a statement ran, as it does at a timeout of its own. \
+    The statement was completed, and the tool's next start skips it.";
 
 /// One client and its session with the node.
 struct Client {
@@ -663,11 +663,14 @@ impl Client {
             tokio::select! {
                 heard = self.wire.fill(), if is_there && self.wire.unread().is_empty() => {
                     is_there = heard.is_ok();
-                    if !is_there {
+                }
+                answer = &mut answer => {
+                    let answer = answer.unwrap_or_else(|_| closing());
+                    if !is_there && answer.error.is_none() {
                         tracing::warn!("{CLIENT_GONE}");
                     }
+                    return Ok(answer);
                 }
-                answer = &mut answer => return Ok(answer.unwrap_or_else(|_| closing())),
                 () = sleep_until(next) => {
                     next = Instant::now() + KEEP_ALIVE_INTERVAL;
                     if self.hears_progress && is_there {

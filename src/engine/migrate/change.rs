@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::care::sent_schema_change;
+use super::empty_tables::strike_losses_of_empty_tables;
 use super::question::{Question, statement_id};
 use super::record::Entry;
 use super::refusal::{self, ClientError, ErrorSource, RefusalKind};
@@ -31,6 +32,7 @@ use crate::plan::{
     WITHOUT_FOREIGN_KEY_CHECKS, WRITE_STALL,
 };
 use crate::reason_code::ReasonCode;
+use crate::report::run::one_line;
 use crate::report::warnings;
 use crate::run::{Ending, Outcome};
 use crate::sql::without_secrets;
@@ -177,7 +179,8 @@ impl Migration<'_> {
                     Answer::RunAgain => continue,
                 }
             }
-            let shown = planned.plan.shown();
+            let mut shown = planned.plan.shown();
+            strike_losses_of_empty_tables(self.connector, &mut shown, |_| false).await;
             let question = Question::of(&id, sql, &shown, &shown.statements);
             let mut question =
                 question.ok_or_else(|| refusal::refused_plan_error(&shown, sql, session.database.as_deref()))?;
@@ -436,6 +439,8 @@ impl Migration<'_> {
         };
         let changes = plan.statements.iter().filter(|one| one.rows().is_none() && !keeps_engine(one));
         let tables: Vec<_> = changes.flat_map(|one| one.effect.names.clone()).collect();
+        let longest_stall = request.longest_stall.clone();
+        sink.tool_statement(&plan);
         let around = self.command.as_mut().map(|command| &mut command.writer);
         let ended = apply_for(plan.clone(), self.connector, self.settings, request, around, sink, signals).await;
         match unreplicated_names(self.connector, endpoint.node(), Some(&tables)).await {
@@ -447,6 +452,7 @@ impl Migration<'_> {
             self.halted = Some(format!("An earlier schema change of this command is not finished: {}", ending.text));
         }
         if let Some(command) = &mut self.command {
+            command.tally.note_stall(longest_stall.take().unwrap_or_default().as_secs_f64());
             command.note_run(plan, ending.outcome == Outcome::Done);
         }
         Ok(ending)
@@ -481,7 +487,7 @@ fn runs_wholly_in_toi(plan: &Plan) -> bool {
 /// Reports that a statement is skipped, and replies OK. An earlier command completed it, but ended before the tool noted that.
 fn skip_completed_statement(resent: &Resent<'_>, sink: &mut dyn Listener) -> Reply {
     resent.note_skipped();
-    let text = "An earlier command has completed this statement, and did not come to its end. It is not run again.";
-    report_without_run(Event::Hint { node: None, text: text.to_owned() }, sink);
+    let text = format!("Skipped, because an earlier start has run it: {}", one_line(&without_secrets(resent.sql)));
+    report_without_run(Event::Hint { node: None, text }, sink);
     Reply::done()
 }

@@ -29,8 +29,9 @@ fn explain_doubt(doubt: Doubt) -> &'static str {
             "A command with other arguments has run this same statement, and did not finish. The answer holds for all that it has run."
         }
         Doubt::SchemaChanged => {
-            "An earlier start has run this same statement, and somebody has changed the definitions since. After a restore it must run \
-             again; after a cleanup by hand it must not. The answer holds for all row changes of that start."
+            "An earlier start has run this same statement, and somebody has changed the tables since. After a restore, answer \
+             `run-again`: all statements of that start then run again. After a cleanup by hand, answer `pass-over`: this statement \
+             and the row changes of that start are then skipped."
         }
         Doubt::TableRecreated => {
             "An earlier start has run this same statement, and its table was made anew since, as by a restore. The answer holds for all \
@@ -98,7 +99,14 @@ impl Migration<'_> {
         let next = likely.map(|answer| accept(if answer == Answer::RunAgain { RUN_AGAIN } else { SKIP_CODE }));
         let next = next.map(|answer| self.terms.command_line_accepting(&[answer], &endpoint.seen()));
         let why = "This statement may have run already";
-        Err(refusal::in_doubt_error(why, &question, [accept(RUN_AGAIN), accept(SKIP_CODE)], next))
+        let mut error = refusal::in_doubt_error(why, &question, [accept(RUN_AGAIN), accept(SKIP_CODE)], next);
+        // It is too late for `--forget`, which would also forget what this start has run.
+        let run_again = self.terms.again(&endpoint.seen(), &format!(" --accept {}", accept(RUN_AGAIN)));
+        if let Some(command) = run_again.filter(|_| *doubt == Doubt::SchemaChanged) {
+            error.failure.hints.push("`--forget` at the first start after a restore avoids this question.".to_owned());
+            error.failure.hints.push(format!("If you have restored the database, go on with: {command}"));
+        }
+        Err(error)
     }
 
     /// Decides whether a statement runs on stranded rows, or is skipped. Neither answer is likely, so no next command gives one.

@@ -51,7 +51,9 @@ mod change;
 mod doubt;
 mod dry_run;
 mod early_commit;
+mod empty_tables;
 mod history;
+mod interrupted;
 mod locks;
 mod primary_key;
 mod question;
@@ -62,6 +64,7 @@ mod row_change;
 mod shortcut;
 mod sources;
 mod stall;
+mod statements;
 mod still_applied;
 mod throwaway;
 mod tool_session;
@@ -86,6 +89,7 @@ use record::{Entry, Header, Summary, default_database};
 use refusal::{ClientError, RefusalKind};
 use shortcut::Shortcut;
 use sources::Sources;
+pub(crate) use statements::{Journalled, statements_of};
 pub(crate) use unreplicated::unreplicated_names;
 
 use super::planner::Carried;
@@ -94,17 +98,18 @@ use super::runtime::journal_writer::JournalWriter;
 use super::runtime::node_state::provider;
 use super::runtime::notify::{News, message, send};
 use super::runtime::reporter::{Listener, report_without_run};
-use super::{Signals, Way, now};
-use crate::cluster::journal::{ENCLOSING_RUN_FIELD, NewRun, RunRow};
+use super::{Signals, now};
+use crate::cluster::journal::{ENCLOSING_RUN_FIELD, NewRun};
 use crate::cluster::{ClusterError, Connector};
 use crate::config::{Address, Node, Settings};
 use crate::endpoint::replay::{Answer, EarlyCommit, Stop};
-use crate::endpoint::{Endpoint, Reply, Request, Stall, Write};
+use crate::endpoint::{Endpoint, Reply, Request, Write};
 use crate::event::Event;
 use crate::failure::{ExitCode, Failure};
 use crate::plan::Plan;
+use crate::report::run::Deploy;
 use crate::report::track::RunProgress;
-use crate::run::{Outcome, RunKind, RunState};
+use crate::run::{RunKind, RunState, Tally};
 
 /// The interval for polling whether the lease is free.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -167,8 +172,7 @@ struct Command {
     /// This run has discarded (`--forget`) or taken over the recorded progress of earlier attempts.
     changes_memory: bool,
     questions: usize,
-    /// The commits that were announced because they hold up the writes of the cluster.
-    stalls: Vec<Stall>,
+    tally: Tally,
     /// The session that sent the last change, and when it got its answer.
     last_change: (u32, Instant),
 }
@@ -177,6 +181,9 @@ impl Command {
     fn note_run(&mut self, plan: Plan, is_done: bool) {
         self.databases.insert(default_database(&plan).to_owned());
         self.known_writes.clear();
+        if is_done && !plan.rolls_back {
+            self.tally.count(plan.main_method().label());
+        }
         if is_done { &mut self.plans } else { &mut self.failed }.push(plan);
     }
 }
@@ -192,6 +199,8 @@ pub struct Ended {
     pub stranded: Option<Failure>,
     /// Other notes for the user, one sentence each.
     pub notes: Vec<String>,
+    /// What the command has done. `None` for a service that held no lease.
+    pub deploy: Option<Deploy>,
 }
 
 /// Chooses the node for the tool's sessions: one that is in service and has applied all that the cluster has committed,
@@ -296,7 +305,7 @@ impl<'a> Migration<'a> {
             };
             match JournalWriter::find_run(connector, settings, RunKind::Apply).await {
                 Ok(Some(found)) if found.run.plan.get(ENCLOSING_RUN_FIELD).is_some() => {
-                    resume_interrupted_run(connector, settings, &found.run, sink, signals).await?;
+                    self.end_interrupted_run(&found.run, sink, signals).await?;
                     continue;
                 }
                 Ok(Some(_)) => return Err(failure),
@@ -335,7 +344,7 @@ impl<'a> Migration<'a> {
             known_writes,
             changes_memory,
             questions,
-            stalls: Vec::new(),
+            tally: Tally::default(),
             last_change,
         });
         self.record_changed().await;
@@ -346,7 +355,7 @@ impl<'a> Migration<'a> {
     pub async fn may_serve(&self, sink: &mut dyn Listener, signals: &mut Signals) -> Result<(), Failure> {
         let found = JournalWriter::find_run(self.connector, self.settings, RunKind::Apply).await?;
         if let Some(found) = found.filter(|found| found.run.plan.get(ENCLOSING_RUN_FIELD).is_some()) {
-            resume_interrupted_run(self.connector, self.settings, &found.run, sink, signals).await?;
+            self.end_interrupted_run(&found.run, sink, signals).await?;
         }
         super::may_begin(self.connector, self.settings).await
     }
@@ -534,10 +543,11 @@ impl<'a> Migration<'a> {
     ) -> Ended {
         self.record_inherited_progress(endpoint).await;
         // A failure is kept in `unverified`.
-        let _ = self.verify_shortcuts(sink).await;
-        let refusal = self.refusal.take().filter(|_| exit_code != 0).map(|error| self.with_advice(error, endpoint));
+        let _ = self.verify_shortcuts().await;
+        let refusal = self.refusal.take().filter(|_| exit_code != 0 || self.halted.is_some());
+        let refusal = refusal.map(|error| self.with_advice(error, endpoint, signals));
         let stranded = self.take_stranded();
-        let mut ended = Ended { refusal, unverified: self.unverified.take(), stranded, notes: Vec::new() };
+        let mut ended = Ended { refusal, unverified: self.unverified.take(), stranded, ..Ended::default() };
         // Only a failed command is remembered.
         let exit_code = match &ended.stranded {
             Some(failure) if exit_code == 0 => failure.code.number().into(),
@@ -554,11 +564,17 @@ impl<'a> Migration<'a> {
             (std::mem::take(&mut replay.skipped_writes), std::mem::take(&mut replay.progressed))
         };
         if skipped > 0 {
-            let text = format!("Row changes that an earlier command has completed were not run again: {skipped}.");
+            let text = format!("Row changes that were skipped, because an earlier start has run them: {skipped}.");
             report_without_run(Event::Hint { node: None, text }, sink);
         }
         let Some(command) = &mut self.command else { return ended };
         command.databases.extend(progressed.iter().cloned());
+        ended.deploy = Some(Deploy {
+            run: command.writer.run().to_owned(),
+            seconds: now() - command.progress.began,
+            tally: command.tally.clone(),
+            is_half_way: self.halted.is_some(),
+        });
         let mut summary = Summary {
             text: ended.stranded.as_ref().map(|failure| failure.message.clone()).unwrap_or_default(),
             progressed: Some(progressed),
@@ -585,12 +601,18 @@ impl<'a> Migration<'a> {
     }
 
     /// Adds hints to the refusal that ended the tool: the repair it needs before a retry, and how to see all questions in advance.
-    fn with_advice(&self, error: ClientError, endpoint: &Endpoint) -> Failure {
+    fn with_advice(&self, error: ClientError, endpoint: &Endpoint, signals: &Signals) -> Failure {
+        let mut failure = error.failure;
+        let is_cancelled = failure.code == ExitCode::Resumable && signals.heard();
+        if let Some(command) = self.terms.again(&endpoint.seen(), "").filter(|_| is_cancelled) {
+            let hint = "Starting the same command again finishes this statement, and goes on with the others.";
+            failure = failure.hint(hint).next(command);
+        }
         let is_first = error.kind == RefusalKind::NeedsConsent && self.earlier.is_empty() && !self.is_service();
         let avoid = "A later statement may ask too. `--dry-run` shows all questions at once, and `--wait-for-answer 30m` holds the \
                      tool until you have answered.";
         let repair = endpoint.seen().repair_step.map(|step| format!("{step} What has run is skipped afterwards."));
-        repair.into_iter().chain(is_first.then(|| avoid.to_owned())).fold(error.failure, Failure::hint)
+        repair.into_iter().chain(is_first.then(|| avoid.to_owned())).fold(failure, Failure::hint)
     }
 
     /// Releases the lease when the migration tool could not be started.
@@ -603,7 +625,7 @@ impl<'a> Migration<'a> {
         self.connector.close_kept_sessions().await;
         (self.carried, self.shortcut) = (None, None);
         self.warned.clear();
-        let Command { mut writer, mut progress, databases, changes_memory, .. } = self.command.take()?;
+        let Command { mut writer, mut progress, databases, changes_memory, tally, .. } = self.command.take()?;
         let (state, text) = match exit_code {
             0 => (RunState::Done, None),
             code => (RunState::Failed, Some(format!("The command ended with exit code {code}."))),
@@ -617,7 +639,7 @@ impl<'a> Migration<'a> {
         progress.finish(&outcome, u8::try_from(exit_code).unwrap_or(u8::MAX), &text);
         send(&self.settings.notify, &message(News::Finished, &progress, &text));
         let summary =
-            Summary { exit_code: Some(exit_code), text, databases: Some(databases), changes_memory, ..summary };
+            Summary { exit_code: Some(exit_code), text, databases: Some(databases), changes_memory, tally, ..summary };
         writer.finish(state, &json!(summary)).await.err().map(|error| error.to_string())
     }
 
@@ -651,34 +673,5 @@ impl<'a> Migration<'a> {
         let Some(command) = &mut self.command else { return false };
         let entry = Entry { done: command.plans.len(), ..entry };
         command.writer.write("noted", &json!(entry)).await.inspect_err(|error| tracing::info!("{error}")).is_ok()
-    }
-}
-
-/// Resumes the run that an interrupted `migrate` command has left open.
-async fn resume_interrupted_run(
-    connector: &Connector,
-    settings: &Settings,
-    run: &RunRow,
-    sink: &mut dyn Listener,
-    signals: &mut Signals,
-) -> Result<(), Failure> {
-    let text = format!("An earlier command was cut off in run {}, which is finished first.", run.id);
-    report_without_run(Event::Hint { node: None, text }, sink);
-    let ended = super::take_over(
-        Way::Forward,
-        &super::LostMembers::default(),
-        Some(&run.id),
-        connector,
-        settings,
-        sink,
-        signals,
-    )
-    .await?;
-    match ended {
-        Some(ending) if ending.outcome != Outcome::Done => {
-            Err(Failure::new(ending.outcome.code(), format!("Run {} could not be finished: {}", run.id, ending.text))
-                .next("schema resume"))
-        }
-        _ => Ok(()),
     }
 }

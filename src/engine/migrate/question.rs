@@ -68,6 +68,12 @@ impl Terms {
         self.command_line_accepting(&answers, seen)
     }
 
+    /// The command that starts the tool again, with `options` added. `None` for a service, which starts no tool.
+    pub(super) fn again(&self, seen: &Seen, options: &str) -> Option<String> {
+        let (head, tail) = (self.command_line)(seen);
+        (!tail.is_empty()).then(|| format!("{head}{options}{tail}"))
+    }
+
     pub(super) fn command_line_accepting(&self, answers: &[String], seen: &Seen) -> String {
         let (head, tail) = (self.command_line)(seen);
         let accept = if answers.is_empty() { String::new() } else { format!(" --accept {}", answers.join(",")) };

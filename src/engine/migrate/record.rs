@@ -14,7 +14,7 @@ use crate::endpoint::replay::{Completed, Doubt, EarlyCommit, Memory, Stop};
 use crate::endpoint::{Stall, Write, digest};
 use crate::failure::Failure;
 use crate::plan::Plan;
-use crate::run::RunState;
+use crate::run::{RunState, Tally};
 use crate::sql::tokens;
 
 /// Exit codes from this value up mean that a signal ended the command.
@@ -97,6 +97,7 @@ pub(super) struct Summary {
     pub(super) goes_on: bool,
     /// By default database: the fingerprints of the changed objects after a failure. A retry detects outside changes by them.
     pub(super) left_by_database: BTreeMap<String, Left>,
+    pub(super) tally: Tally,
 }
 
 /// One earlier attempt at a migration: a run of `schema migrate`, as read from the journal.

@@ -8,7 +8,7 @@ use crate::sql::{Cursor, Dialect, tokens};
 pub(super) struct Resent<'a> {
     endpoint: &'a Endpoint,
     database: &'a str,
-    sql: &'a str,
+    pub(super) sql: &'a str,
     digest: String,
     kind: Kind,
     /// The objects that it names, in lower case.

@@ -17,8 +17,7 @@ use crate::endpoint::{Change, Endpoint, Reply};
 use crate::engine::apply::safeguard::speller::{Request, Speller};
 use crate::engine::apply::sender::blockers::is_clear;
 use crate::engine::runtime::fingerprint::{Objects, affected_objects};
-use crate::engine::runtime::reporter::{Listener, report_without_run};
-use crate::event::Event;
+use crate::engine::runtime::reporter::Listener;
 use crate::failure::{ExitCode, Failure};
 use crate::plan::facts::TableName;
 use crate::plan::{NewTables, Override, Plan, TINY_ROWS};
@@ -61,7 +60,7 @@ impl Migration<'_> {
         if plan.is_none()
             || self.shortcut.as_ref().is_some_and(|it| it.verified_at.elapsed() > MAX_UNVERIFIED_BATCH_TIME)
         {
-            self.verify_shortcuts(sink).await?;
+            self.verify_shortcuts().await?;
         }
         let Some((plan, statement)) = plan.as_ref().and_then(|plan| Some((plan, plan.statements.last()?))) else {
             return Ok(None);
@@ -79,6 +78,7 @@ impl Migration<'_> {
             && is_tiny
             && is_clear
             && replicates.map_err(broken_session_failure)? == [[Some("1".to_owned())]];
+        let sent_at = Instant::now();
         let reply = match &mut self.shortcut {
             Some(shortcut) if may_send => {
                 let request = Request::of_migration(&change.sql, &statement.source);
@@ -89,6 +89,8 @@ impl Migration<'_> {
         if reply.as_ref().is_none_or(|reply| reply.error.is_some()) {
             self.record(Entry { not_sent: true, ..Entry::default() }).await;
         } else if let Some((command, shortcut)) = self.command.as_mut().zip(self.shortcut.as_mut()) {
+            sink.tool_statement(plan);
+            command.tally.note_stall(sent_at.elapsed().as_secs_f64());
             command.note_run(plan.clone(), true);
             shortcut.unverified.0.extend(table);
             shortcut.unverified.1 += 1;
@@ -105,7 +107,7 @@ impl Migration<'_> {
     }
 
     /// Compares the tables that were changed by shortcut on all nodes. If that fails, the command may change nothing more.
-    pub(super) async fn verify_shortcuts(&mut self, sink: &mut dyn Listener) -> Result<(), Failure> {
+    pub(super) async fn verify_shortcuts(&mut self) -> Result<(), Failure> {
         let Some(shortcut) = &mut self.shortcut else { return Ok(()) };
         let (tables, count) = std::mem::take(&mut shortcut.unverified);
         shortcut.verified_at = Instant::now();
@@ -118,13 +120,7 @@ impl Migration<'_> {
             Ok((session.node().to_owned(), snapshot(session, &scope).await?))
         };
         let why = match self.connector.observe_all(look).await.into_iter().collect::<Result<Vec<_>, _>>() {
-            Ok(seen) if compare(&seen).is_converged() => {
-                let text = format!(
-                    "{count} statement(s) on new tables were sent in TOI as they are. All nodes agree on them."
-                );
-                report_without_run(Event::Hint { node: None, text }, sink);
-                return Ok(());
-            }
+            Ok(seen) if compare(&seen).is_converged() => return Ok(()),
             Ok(_) => "The nodes have different definitions of them.".to_owned(),
             Err(error) => format!("The nodes could not be compared: {error}"),
         };

@@ -84,7 +84,7 @@ impl Migration<'_> {
             number => format!("{stall} This is stall {number} since the start."),
         };
         report_without_run(Event::Hint { node: None, text }, sink);
-        self.command.iter_mut().for_each(|command| command.stalls.push(stall.clone()));
+        self.command.iter_mut().for_each(|command| command.tally.note_large_commit(stall.seconds));
         self.record(Entry { stall: Some(stall), ..Entry::default() }).await;
     }
 }

@@ -9,6 +9,7 @@ use tokio::time::Instant;
 use super::recorder::{Recorder, stamped};
 use crate::event::{Event, EventSink, Seconds, Stamped};
 use crate::failure::{ExitCode, Failure};
+use crate::plan::Plan;
 use crate::plan::check::{Finding, Verdict};
 use crate::run::Outcome;
 
@@ -26,6 +27,9 @@ pub trait Listener: EventSink {
     fn is_gone(&self) -> bool {
         false
     }
+
+    /// Under `migrate`: this plan carries out the next statement of the tool.
+    fn tool_statement(&mut self, _plan: &Plan) {}
 }
 
 /// Reports the events of one run. Clones report to the same listeners.

@@ -8,6 +8,7 @@ use crate::ddl::model::{Applied, Catalog, Table};
 use crate::ddl::{Loss, Lost, Reason};
 use crate::plan::{Analysis, Destroyed, Rolling, Rows, Situation, Values};
 use crate::reason_code::ReasonCode;
+use crate::sql::TableName;
 use crate::text::{size, thousands};
 
 /// The reason code for data loss, which is also the word for `--accept`.
@@ -35,6 +36,20 @@ impl Destroyed {
     /// Advice that names a MODIFY which would keep the values, if there is one.
     pub fn instead(&self) -> Option<String> {
         self.loss.keep.as_ref().map(|keep| format!("MODIFY keeps the values: {keep}"))
+    }
+
+    /// The table whose rows hold all that is lost. `None` if an empty table would lose something too, or if it is unknown.
+    pub(crate) fn table_with_the_rows(&self) -> Option<TableName> {
+        match self.loss.lost {
+            Lost::Database | Lost::Sequence { .. } | Lost::OldTable { .. } | Lost::Unknown => None,
+            Lost::Table { .. }
+            | Lost::Rows
+            | Lost::Partitions { .. }
+            | Lost::History
+            | Lost::Column { .. }
+            | Lost::Values { .. }
+            | Lost::Misfits => Some(TableName::new(self.loss.database.as_ref()?, self.loss.table.as_ref()?)),
+        }
     }
 
     pub(crate) fn reason(&self) -> Reason {

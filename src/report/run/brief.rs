@@ -3,6 +3,7 @@
 use super::human::{Line, stamped_line, words};
 use crate::event::{Event, Stamped};
 use crate::report::{Style, page};
+use crate::run::Direction;
 use crate::sql::{Dialect, ServerVersion, Token, tokens};
 
 /// The names of all objects that a run makes for itself begin so.
@@ -15,9 +16,16 @@ pub(crate) struct Brief {
     copied: Vec<String>,
     /// The statement in TOI is the swap.
     swaps: bool,
+    /// Each statement gets a line of its own before its run begins, as under `migrate`.
+    has_statement_lines: bool,
 }
 
 impl Brief {
+    /// For runs that follow the line of their statement.
+    pub(crate) fn below_statement_lines() -> Self {
+        Self { has_statement_lines: true, ..Self::default() }
+    }
+
     /// An event in words, with the time since the run began.
     pub(crate) fn show(&mut self, event: &Stamped, style: Style) -> Option<Line> {
         self.words(event, style).map(|line| stamped_line(line, event, style))
@@ -41,6 +49,7 @@ impl Brief {
             Event::ToiFinished { seconds, error, .. } if std::mem::take(&mut self.swaps) && error.is_none() => {
                 log(format!("all   swapped {} in {seconds:.3} s", std::mem::take(&mut self.copied).join(", ")))
             }
+            other if self.has_statement_lines && is_routine(other) => None,
             Event::ToiSent { node, statement, sql } if sql.contains(OWN_PREFIX) => {
                 log(format!("all   a step of statement {statement}, sent to {node}"))
             }
@@ -54,6 +63,20 @@ impl Brief {
             _ => words(event, style),
         }
     }
+}
+
+/// Whether an event says no more than that a statement runs as planned.
+fn is_routine(event: &Event) -> bool {
+    matches!(
+        event,
+        Event::RunStarted { command: "apply", .. }
+            | Event::Check { ok: true, .. }
+            | Event::ToiSent { .. }
+            | Event::ToiFinished { error: None, .. }
+            | Event::DdlStarted { direction: Direction::Forward, .. }
+            | Event::RowsStarted { .. }
+            | Event::Verified { .. }
+    )
 }
 
 /// The table that the INSERT .. SELECT of a copy reads.

@@ -6,10 +6,12 @@ use jiff::civil::DateTime;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::deploy::tally_in_words;
 use crate::ddl::Algorithm;
 use crate::plan::{Estimate, Method};
 use crate::report::Style;
 use crate::report::grid::Grid;
+use crate::report::style::count;
 use crate::run::{RunKind, RunState, RunSummary, StatementState};
 
 /// A run in `history --format json`.
@@ -24,6 +26,8 @@ pub struct PastRun {
     pub reverts: Option<String>,
     /// The id of the finished run that has taken this one back.
     pub reverted_by: Option<String>,
+    /// The id of the `migrate` command of which this run is one statement.
+    pub within: Option<String>,
     pub title: String,
     pub holder: String,
     pub started: String,
@@ -46,6 +50,9 @@ pub struct PastStatement {
     pub estimate: Estimate,
     #[serde(skip_deserializing)]
     pub measured: Vec<NodeSeconds>,
+    /// The time of the whole copy that has made the change. `measured` has only that of its swap.
+    #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
+    pub copy_seconds: Option<f64>,
 }
 
 #[derive(Debug, Serialize)]
@@ -55,22 +62,38 @@ pub struct NodeSeconds {
     pub seconds: f64,
 }
 
+/// One statement of the tool, in the listing of a `migrate` command.
+#[derive(Debug)]
+pub(crate) struct ToolStatement {
+    pub(crate) sql: String,
+    pub(crate) method: Method,
+    /// `None` for a statement on a new table, which needs none.
+    pub(crate) run: Option<PastRun>,
+}
+
+/// Renders the statements of a `migrate` command, which follow its [`history`].
+pub(crate) fn tool_statements(statements: &[ToolStatement]) -> String {
+    let line = |(number, ToolStatement { sql, method, run }): (usize, &ToolStatement)| {
+        let state =
+            run.as_ref().filter(|run| run.state != RunState::Done).map(|run| format!("{}: ", run.outcome_word()));
+        let took = run.as_ref().map(|run| format!(", took {}, run {}", seconds(run.took()), run.run));
+        format!("  {number}. {}{sql} ({}{})\n", state.unwrap_or_default(), method.label(), took.unwrap_or_default())
+    };
+    (1..).zip(statements).map(line).collect()
+}
+
 /// Renders a table of `runs`. A single run is followed by its statements.
 pub fn history(runs: &[PastRun], style: Style) -> String {
     let mut overview = Grid::new(["run", "began (UTC)", "what", "outcome", "predicted", "took"]).with_prose(2);
     for run in runs {
         let kind = if run.reverts.is_some() { "revert".to_owned() } else { run.kind.to_string() };
-        let outcome = match run.reverted_by {
-            Some(_) => "reverted".to_owned(),
-            // `rolled_back` would hide that earlier statements stay.
-            None if run.partly_applied && !run.open => "partly applied".to_owned(),
-            None => run.state.to_string(),
-        };
+        let tally = RunSummary::read(&run.outcome).tally;
+        let size = tally.map(|tally| format!(" ({})", count(tally.statements(), "statement"))).unwrap_or_default();
         overview.add_row([
             run.run.clone(),
             run.started.chars().take(19).collect(),
-            format!("{kind}: {}, by {}", run.title, run.holder),
-            outcome,
+            format!("{kind}: {}{size}, by {}", run.title, run.holder),
+            run.outcome_word(),
             seconds(run.predicted_seconds),
             seconds(run.took()),
         ]);
@@ -78,13 +101,15 @@ pub fn history(runs: &[PastRun], style: Style) -> String {
     let mut page = overview.render(style);
     if let [run] = runs {
         page.extend(run.reverted_by.iter().map(|other| format!("  Reverted by run {other}.\n")));
+        page.extend(run.within.iter().map(|command| format!("  One statement of the command {command}.\n")));
         for statement in &run.statements {
             let _ = writeln!(page, "  {}", statement.line());
         }
         for (node, time) in run.outcome["seconds"]["ddl_by_node"].as_object().into_iter().flatten() {
             let _ = writeln!(page, "  DDL on {node}: {}", seconds(time.as_f64()));
         }
-        let text = RunSummary::read(&run.outcome).text;
+        let RunSummary { text, tally, .. } = RunSummary::read(&run.outcome);
+        page.extend(tally.iter().map(|tally| format!("  {}\n", tally_in_words(tally))));
         if !text.is_empty() {
             let _ = writeln!(page, "  {text}");
         }
@@ -93,14 +118,26 @@ pub fn history(runs: &[PastRun], style: Style) -> String {
 }
 
 impl PastRun {
+    fn outcome_word(&self) -> String {
+        match self.reverted_by {
+            Some(_) => "reverted".to_owned(),
+            // `rolled_back` would hide that earlier statements stay.
+            None if self.partly_applied && !self.open => "partly applied".to_owned(),
+            None => self.state.to_string(),
+        }
+    }
+
     /// The seconds from the run's beginning to its end. The outcome of a resumed run counts only its last part.
     fn took(&self) -> Option<f64> {
-        let last_part = RunSummary::read(&self.outcome).apply_seconds?;
         let whole = || {
             let (started, ended): (DateTime, DateTime) =
                 (self.started.parse().ok()?, self.ended.as_ref()?.parse().ok()?);
             (ended - started).total(jiff::Unit::Second).ok()
         };
+        if self.kind == RunKind::Migrate {
+            return whole();
+        }
+        let last_part = RunSummary::read(&self.outcome).apply_seconds?;
         // Some of the journal's times are whole seconds, so a small difference means nothing.
         Some(whole().filter(|whole| *whole > last_part + 2.0).unwrap_or(last_part))
     }
@@ -121,7 +158,12 @@ impl PastStatement {
             None => format!("{:.2} s", measured.seconds),
         };
         let took: Vec<String> = self.measured.iter().map(on_node).collect();
-        let took = if took.is_empty() { String::new() } else { format!(", took {}", took.join(", ")) };
+        let took = match self.copy_seconds {
+            Some(copy) => format!(", the copy took {copy:.2} s"),
+            // The copy of a resumed run was not measured as a whole.
+            None if took.is_empty() || method.swaps() => String::new(),
+            None => format!(", took {}", took.join(", ")),
+        };
         format!("{index}. {state}{sql} ({}, predicted {predicted}{each}{took})", method.label())
     }
 }

@@ -25,9 +25,14 @@ pub fn show(event: &Stamped, style: Style) -> Option<Line> {
 
 pub(super) fn stamped_line(line: Line, event: &Stamped, style: Style) -> Line {
     match line {
-        Line::Log(text) => Line::Log(format!("{}  {text}", style.dim(&format!("{:7.2} s", event.at)))),
+        Line::Log(text) => Line::Log(format!("{}  {text}", clock(event.at, style))),
         progress @ Line::Progress(_) => progress,
     }
+}
+
+/// The time with which a line of the log begins.
+pub(super) fn clock(at: f64, style: Style) -> String {
+    style.dim(&format!("{at:7.2} s"))
 }
 
 pub fn words(event: &Stamped, style: Style) -> Option<Line> {

@@ -174,7 +174,7 @@ async fn migrate_locks_and_flushes_triggers_on_11_8() -> Result<Completion, Erro
     let said = migrate(&sandbox, "app", "ALTER TABLE audit ADD x INT; ALTER TABLE audit ADD y INT", "toi")
         .expect_code(0)
         .stderr;
-    assert_eq!(said.matches("The nodes aborted 0 transactions").count(), 1, "{said}");
+    assert!(said.contains("2 TOI") && !said.contains("The nodes aborted"), "{said}");
     let sent: Vec<String> = client.query("SELECT argument FROM mysql.general_log").await.unwrap();
     let mut rest = sent.iter();
     for step in ["LOCK TABLES `app`.`audit` WRITE", "FLUSH LOCAL TABLES `app`.`orders`", "ALTER TABLE audit ADD x"] {

@@ -52,10 +52,12 @@ pub const ALEMBIC: Framework = framework(
     "PYTHON -m alembic -c alembic.ini upgrade 1",
     "PYTHON -m alembic -c alembic.ini upgrade head",
 );
+pub const DJANGO: Framework =
+    framework("django", "mysql", "PYTHON manage.py migrate shop 0001", "PYTHON manage.py migrate shop");
 
 const FRAMEWORKS: &[Framework] = &[
     ALEMBIC,
-    framework("django", "mysql", "PYTHON manage.py migrate shop 0001", "PYTHON manage.py migrate shop"),
+    DJANGO,
     framework(
         "yoyo",
         "mysql",

@@ -2,6 +2,8 @@
 //! becomes of them when they are killed.
 
 mod applications;
+mod deploy;
+mod empty_tables;
 mod frameworks;
 mod other_session;
 mod outside;
@@ -11,7 +13,7 @@ mod sources;
 mod stalls;
 mod transactions;
 
-pub use frameworks::ALEMBIC;
+pub use frameworks::{ALEMBIC, DJANGO};
 
 use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
@@ -28,6 +30,8 @@ use crate::support::{BINARY, PATIENCE, Ran, Test, all_caught_up, database, progr
 pub fn tests() -> Vec<Test> {
     let mut tests = applications::tests();
     tests.extend([frameworks::tests(), outside::tests(), questions::tests(), restart::tests()].into_iter().flatten());
+    tests.extend(deploy::tests());
+    tests.extend(empty_tables::tests());
     tests.extend(other_session::tests());
     tests.extend(stalls::tests());
     tests.extend(sources::tests());

@@ -177,7 +177,7 @@ async fn a_fresh_install_needs_no_runs() -> Result<(), Error> {
         create table c (id int primary key, p int, constraint up foreign key (p) references p (id)); alter table c add n int; \
         create index by_n on c (n); insert into c (id) select seq from seq_1_to_101; alter table c add late int; alter table p add id int";
     let ran = ran(through(&config(&sandbox, "10s"), &[], &script(&sandbox, "fresh", sql))).expect_code(1);
-    assert_says(&ran, &["4 statement(s) on new tables were sent in TOI as they are", "ERROR 1060"]);
+    assert_says(&ran, &["Completed 6 statements: 6 TOI.", "ERROR 1060"]);
     // The first statement brings the preflight, and the table with 101 rows is not tiny.
     assert_eq!(value(&sandbox, "select count(*) from galera_schema.run where kind = 'apply'").await?, "2");
     assert_eq!(columns(&sandbox, "fresh", "c").await?, "id*,p,n,late");
@@ -201,7 +201,7 @@ async fn habits_of_drivers() -> Result<(), Error> {
         &["ANSI_QUOTES"],
     );
     let copied = through_it(&["--method", "shadow-table"], &script(&sandbox, "habits", quoted)).expect_code(0);
-    assert_says(&copied, &["ALTER TABLE habits.job"]);
+    assert_says(&copied, &["swapped habits.job"]);
 
     // The script's name gives no hint of a client, so only the login shows which argument is the password.
     let tool = sandbox.dir().join("tool.sh");

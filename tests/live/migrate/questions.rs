@@ -22,7 +22,8 @@ const TWO_DROPS: &str = "alter table t drop a; alter table t drop b";
 
 async fn two_drops(sandbox: &Sandbox, name: &str, options: &[&str]) -> Result<Command, Error> {
     database(sandbox, name).await;
-    sandbox.nodes()[0].execute_in(name, "create table t (id int primary key, a int, b int)").await?;
+    let made = "create table t (id int primary key, a int, b int); insert into t values (1, 1, 1)";
+    sandbox.nodes()[0].execute_in(name, made).await?;
     Ok(through(&config(sandbox, "10s"), options, &script(sandbox, name, TWO_DROPS)))
 }
 
@@ -53,7 +54,7 @@ async fn a_primary_key_is_put_back() -> Result<(), Error> {
     let options = [&options[..], &["--accept", answer]].concat();
     let ended = ran(through(&config(&sandbox, "25ms"), &options, &script(&sandbox, "keyless", sql))).expect_code(0);
     assert_eq!(columns(&sandbox, "keyless", "link").await?, "src*,dst*");
-    assert_eq!(ended.stderr.matches(", sent to n").count(), 1, "only that statement has stalled: {}", ended.stderr);
+    assert_eq!(ended.stderr.matches("  TOI  ").count(), 1, "only that statement has stalled: {}", ended.stderr);
     Ok(())
 }
 

@@ -55,7 +55,7 @@ async fn after_another_application() -> Result<(), Error> {
     let sandbox = shared().await;
     for name in ["one_app", "other_app"] {
         database(&sandbox, name).await;
-        sandbox.nodes()[0].execute_in(name, "create table loan (id int primary key, old int)").await?;
+        sandbox.nodes()[0].execute_in(name, "create table loan (id int primary key, old int) select 1 id").await?;
     }
     let sql = "alter table loan add due date; alter table loan drop old";
     let refused = start(&sandbox, &[], &script(&sandbox, "one_app", sql)).expect_code(1);
@@ -328,8 +328,7 @@ async fn a_statement_of_every_start_undoes_no_later_one() -> Result<(), Error> {
     "#;
     let sandbox = shared().await;
     database(&sandbox, "each_start").await;
-    let made =
-        "create table steps (id int primary key); create table r (id int primary key, u int not null, legacy int)";
+    let made = "create table steps (id int primary key); create table r (id int primary key, u int not null, legacy int) select 1 id, 1 u";
     sandbox.nodes()[0].execute_in("each_start", made).await?;
     let mut tool = Command::new("/bin/sh");
     tool.args(["-c", TOOL]).arg(sandbox.app_cnf());

@@ -138,7 +138,8 @@ pub fn arguments(case: &Case, format: &str) -> Vec<String> {
     let client =
         ["--", "mariadb", "-h{host}", "-P{port}", "--default-character-set=utf8mb4", DATABASE, "-e", &case.migration];
     let (command, last): (&[&str], &[&str]) = match case.get("through") {
-        Some("migrate") => (&["migrate", "--yes"], &client),
+        // Only with `-v` does its log have the id and the steps of each run.
+        Some("migrate") => (&["migrate", "--yes", "-v"], &client),
         _ => (&["apply", "--yes", "--format", format, "--database", DATABASE], &["migration.sql"]),
     };
     [command, &case.words("args"), &FRESH_NODES, last].concat().into_iter().map(String::from).collect()

@@ -17,7 +17,7 @@ use crate::cli::metrics::MetricsArg;
 use crate::cli::planning::{KeepArg, MethodArg};
 use crate::cli::terminal::consent::{Consent, Terminal};
 use crate::cli::terminal::output;
-use crate::cli::terminal::run_view::{RunFormat, RunView};
+use crate::cli::terminal::run_view::RunView;
 use crate::cli::{Global, child};
 use crate::cluster::Connector;
 use crate::cluster::facts::glance_all;
@@ -144,7 +144,7 @@ async fn migrate(args: Args, global: &Global) -> Result<i32, Failure> {
     if args.dry_run {
         return dry_run::run(&args, &args.terms(), &connector, &settings, &mut signals).await;
     }
-    let view = RunView::new(RunFormat::Human, global);
+    let view = RunView::of_deploy(global);
     let watch = view.hang_watch(&connector);
     watch.during(serve(&args, &connector, &settings, view, signals)).await
 }
@@ -176,7 +176,9 @@ async fn serve(
         tokio::select! {
             biased;
             Some(request) = endpoint.requests.recv() => {
-                report(migration.serve(request, &endpoint, &mut view, &mut signals).await.unwrap_or_default());
+                if let Some(ended) = migration.serve(request, &endpoint, &mut view, &mut signals).await {
+                    report(ended, 1, &mut view);
+                }
                 // A service ends with the change that was stopped.
                 if child.is_none() && signals.heard() {
                     break 0;
@@ -190,8 +192,8 @@ async fn serve(
                 break i32::from(ExitCode::Refused.number());
             }
             () = migration.is_idle() => {
-                view.report_aborts();
-                report(migration.release(0, &endpoint, &mut view, &mut signals).await);
+                let ended = migration.release(0, &endpoint, &mut view, &mut signals).await;
+                report(ended, 0, &mut view);
             }
             status = wait_for_exit(&mut child) => break child::exit_code(status)?,
             () = signals.next(), if child.is_none() => break 0,
@@ -205,17 +207,19 @@ async fn serve(
     };
     let mut ended = migration.release(code, &endpoint, &mut view, &mut signals).await;
     view.clear();
-    view.report_aborts();
     if child.is_some() && code == 0 && !seen.any_client && bypass.is_none() {
         ended.notes.push(NO_CLIENT.to_owned());
     }
     let failure = ended.unverified.take().or(bypass).or_else(|| ended.stranded.take_if(|_| code == 0));
-    report(ended);
+    report(ended, failure.as_ref().map_or(code, |failure| failure.code.number().into()), &mut view);
     failure.map_or(Ok(code), Err)
 }
 
-/// A tool's own error message may have cut the refusal off, or buried it.
-fn report(ended: Ended) {
+/// Prints the summary, and then the refusal with its next command: the tool's own error message may have cut that off.
+fn report(ended: Ended, exit_code: i32, view: &mut RunView) {
+    if let Some(deploy) = &ended.deploy {
+        view.finish_deploy(deploy, exit_code);
+    }
     let failures = [ended.stranded, ended.refusal, ended.unverified].into_iter().flatten();
     for text in ended.notes.into_iter().chain(failures.map(|failure| failure.to_string())) {
         output::note(&format!("schema: {}", printable(&text)));

@@ -118,6 +118,7 @@ async fn conclude(executor: Executor<'_>, machine: &Machine, facts: Facts, mut e
         "measured": cx.timings.measured,
         "rows_compared": rows_compared,
     });
+    cx.request.longest_stall.set(cx.nodes.sender.longest_stall.0);
     let stall_overrun = stall_limit::overrun(&cx.nodes, cx.plan);
     if let Some(text) = &stall_overrun {
         summary["stall_overrun"] = json!(text);

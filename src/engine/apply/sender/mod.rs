@@ -102,6 +102,7 @@ pub(crate) mod in_use;
 pub(crate) mod no_wait;
 mod progress;
 pub(crate) mod quiet;
+mod still_empty;
 mod streaming;
 mod table_lock;
 pub(crate) mod toi;

@@ -87,9 +87,9 @@ impl Sender<'_, '_> {
                 self.protect_procedures().await?;
             }
             self.pause_purge().await;
-            let (session, moment) =
+            let (session, mut moment) =
                 self.open_session_and_lock(statement.number, &via, &locked, footprint.as_ref()).await?;
-            if let Err(objection) = self.last_checks(statement).await {
+            if let Err(objection) = self.last_checks(statement, moment.as_mut()).await {
                 moment.unwrap_or_default().close().await;
                 self.put_back(session).await;
                 return Err(objection);
@@ -194,7 +194,14 @@ impl Sender<'_, '_> {
         }
     }
 
-    async fn last_checks(&mut self, statement: &ToiStatement<'_>) -> Result<(), SendError> {
+    async fn last_checks(
+        &mut self,
+        statement: &ToiStatement<'_>,
+        moment: Option<&mut Moment>,
+    ) -> Result<(), SendError> {
+        if !statement.request.is_own {
+            Box::pin(self.check_still_empty(statement.number, moment)).await?;
+        }
         if let Some(check) = statement.last_check {
             check.verify(self.nodes()).await?;
         }

@@ -162,7 +162,7 @@ impl Attempt {
                 let answer = RECOMPUTE.split(' ').map(String::from);
                 Some(first[..1].iter().cloned().chain(answer).chain(first[1..].iter().cloned()).collect())
             }
-            // A killed program says nothing, and `migrate` only points to `schema status`.
+            // A killed program says nothing. Under `migrate`, `resume` must work as well as a second start.
             code if self.was_hit && (code == KILLED || under_migrate) => words("resume --yes"),
             5 if self.was_hit => Some(first.to_vec()),
             _ if self.says("Next: schema ") => self.advice().await?,

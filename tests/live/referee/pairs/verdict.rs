@@ -34,11 +34,12 @@ const PLANNED: [(&str, &str); 4] = [
     ("replay", LATE_REPLAY),
     ("fence", "\"writes-fenced\""),
 ];
-const PRINTED: [(&str, &str); 5] = [
+const PRINTED: [(&str, &str); 6] = [
     ("toi", "all   answered in"),
     ("rsu", "out of rotation"),
     ("guards", "refuse what only one of the two schemas"),
     ("shadow-table", "between the table and its copy"),
+    ("shadow-table", "`galera_schema_shadow_"),
     ("parts", " chunks"),
 ];
 

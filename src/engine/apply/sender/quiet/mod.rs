@@ -158,6 +158,15 @@ impl Moment {
         Ok(true)
     }
 
+    pub(crate) fn holds_locks(&self) -> bool {
+        !self.0.is_empty()
+    }
+
+    /// Whether a table that the statement changes has no row on the nodes that have clients.
+    pub(crate) async fn is_table_empty(&mut self, table: &TableName) -> Result<bool, ClusterError> {
+        Ok(!try_join_all(self.0.iter_mut().map(|locks| locks.is_table_empty(table))).await?.contains(&false))
+    }
+
     /// Awaits the statement, gives it each lock as it asks for it, and lets the clients in when it is over.
     pub(crate) async fn hold_locks_during<T>(self, statement: impl Future<Output = T>) -> T {
         let (answer, answered) = watch::channel(None);

@@ -190,6 +190,11 @@ impl NodeLocks {
         Ok(())
     }
 
+    pub(super) async fn is_table_empty(&mut self, table: &TableName) -> Result<bool, ClusterError> {
+        let session = self.write.as_mut().map_or(&mut self.watcher, |locker| &mut locker.session);
+        Ok(session.query(&format!("SELECT 1 FROM {} LIMIT 1", table.quoted())).await?.is_empty())
+    }
+
     pub(super) async fn last_committed(&mut self) -> Result<u64, ClusterError> {
         Ok(self.watcher.wsrep_status().await?.number("wsrep_last_committed"))
     }
