@@ -10,6 +10,7 @@ use crate::support::Ran;
 pub static PYTHON_FRAMEWORKS: LazyLock<PathBuf> =
     LazyLock::new(|| from_pypi("frameworks", include_str!("frameworks.txt")));
 pub static MCP_CLIENT: LazyLock<PathBuf> = LazyLock::new(|| from_pypi("mcp", include_str!("mcp.txt")));
+pub static OPTUNA: LazyLock<PathBuf> = LazyLock::new(|| from_pypi("optuna", include_str!("optuna.txt")));
 pub static OPENSTACK: LazyLock<PathBuf> = LazyLock::new(|| from_pypi("openstack", include_str!("openstack.txt")));
 
 /// The folder with `bin/node`.

@@ -8,12 +8,12 @@ use std::time::Instant;
 use galera_schema::sandbox::workload::{self, Profile, Window, Workload};
 use mysql_async::Opts;
 
-use super::{MAX_STALL, fill};
+use super::{BY_ITS_SCRIPT, MAX_STALL, fill};
 use crate::migrate::{config, next_command, ran, through};
 use crate::referee::servers::{DATABASE, Servers, Trouble, load, mariadb};
 use crate::referee::snapshot::Snapshot;
 use crate::running::assert_all_home;
-use crate::support::{Need, Test, Tier};
+use crate::support::{Test, Tier};
 
 struct Application {
     /// Its script here makes the `old` release, and runs the `upgrade`.
@@ -51,13 +51,11 @@ const ALL: [Application; 3] = [
 ];
 
 pub fn tests() -> Vec<Test> {
-    let script =
-        Need { what: "tests/bench/applications", is_met: || std::env::var_os("SCHEMA_LARGE_APPLICATIONS").is_some() };
     let test = |application: Application| {
         Test::new(Tier::Script, &format!("migrate::applications::large::{}", application.name), move || {
             upgrades(application)
         })
-        .needs(script)
+        .needs(BY_ITS_SCRIPT)
     };
     ALL.into_iter().map(test).collect()
 }
@@ -112,11 +110,10 @@ async fn upgrades(application: Application) -> Result<(), Trouble> {
     clients.stop();
     let said = said.expect_code(0).stderr;
     eprintln!(
-        "{}: {} schema changes, {} rolled, {} answers; {through_us:.0?} under load, {directly:.0?} on a plain server; failed statements of \
+        "{}: {} {} answers; {through_us:.0?} under load, {directly:.0?} on a plain server; failed statements of \
          clients: {:?}",
         application.name,
-        said.matches("; nodes n").count(),
-        said.matches("in RSU mode").count() / cluster.nodes().len(),
+        said.lines().rfind(|line| line.starts_with("Done in ")).unwrap(),
         advice.rsplit("Next: ").next().unwrap().matches('@').count(),
         figures.failed,
     );

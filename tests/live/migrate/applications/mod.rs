@@ -6,6 +6,7 @@
 
 mod fill;
 mod large;
+mod timed;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -17,10 +18,13 @@ use crate::pinned::OPENSTACK;
 use crate::referee::servers::{DATABASE, Servers, Trouble, load, mariadb};
 use crate::referee::snapshot::Snapshot;
 use crate::running::assert_all_home;
-use crate::support::{Test, Tier, program, schema};
+use crate::support::{Need, Test, Tier, program, schema};
 
 /// What rebuilds or indexes a main table exceeds it. What does so with a small table fits.
 const MAX_STALL: &str = "250ms";
+
+const BY_ITS_SCRIPT: Need =
+    Need { what: "tests/bench/applications", is_met: || std::env::var_os("SCHEMA_LARGE_APPLICATIONS").is_some() };
 
 pub fn tests() -> Vec<Test> {
     let test = |name: &str, application: fn() -> Application| {
@@ -36,6 +40,7 @@ pub fn tests() -> Vec<Test> {
         test("redmine", redmine),
     ];
     tests.extend(large::tests());
+    tests.extend(timed::tests());
     tests
 }
 
