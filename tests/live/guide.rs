@@ -8,7 +8,7 @@ use galera_schema::sandbox::{Error, Sandbox};
 use jiff::{SignedDuration, Timestamp};
 use tempfile::TempDir;
 
-use crate::migrate::ALEMBIC;
+use crate::migrate::{ALEMBIC, DJANGO};
 use crate::running::cluster;
 use crate::support::{BINARY, Ran, Test, database};
 use crate::upgrade::{Site, TWO_RELEASES, new};
@@ -63,7 +63,7 @@ fn blocks(page: &str, language: &str) -> Vec<String> {
     page.split(&format!("```{language}\n")).skip(1).map(|rest| rest.split("```").next().unwrap().to_owned()).collect()
 }
 
-/// A reader's working folder, with `schema` and Alembic in the PATH.
+/// A reader's working folder, with `schema`, Alembic and Python in the PATH.
 struct Reader {
     folder: TempDir,
     /// What a reader replaces in a command: the page's example, and this site's value.
@@ -77,6 +77,7 @@ impl Reader {
         let bin = reader.folder.path().join("bin");
         std::fs::set_permissions(bin.join("alembic"), PermissionsExt::from_mode(0o755)).unwrap();
         symlink(BINARY, bin.join("schema")).unwrap();
+        symlink("/usr/bin/python3", bin.join("python")).unwrap();
         reader
     }
 
@@ -150,7 +151,8 @@ async fn every_command_runs() -> Result<(), Error> {
     let reverts = ("schema revert", "schema revert --yes".to_owned());
     let reader = Reader::new(vec![("Mon-Fri 01:00-05:00 Europe/Berlin", open_window()), agreed, reverts]);
     write_files(&reader);
-    let alembic = ALEMBIC.command(&sandbox, "history", true);
+    let tools =
+        [("alembic", ALEMBIC), ("manage.py", DJANGO)].map(|(word, it)| (word, it.command(&sandbox, "history", true)));
     let lines: Vec<String> = GUIDES.iter().flat_map(|page| commands(&project(page))).collect();
     assert!(lines.len() > 15, "only {} commands were found", lines.len());
     let mut detached = false;
@@ -160,9 +162,9 @@ async fn every_command_runs() -> Result<(), Error> {
             make_tables(&sandbox).await?;
         }
         let mut command = reader.on(&sandbox, line);
-        if line.contains("alembic") {
-            command.envs(alembic.get_envs().filter_map(|(name, value)| Some((name, value?))));
-            command.current_dir(alembic.get_current_dir().unwrap());
+        if let Some((_, tool)) = tools.iter().find(|(word, _)| line.contains(word)) {
+            command.envs(tool.get_envs().filter_map(|(name, value)| Some((name, value?))));
+            command.current_dir(tool.get_current_dir().unwrap());
         }
         run(command, line);
     }
