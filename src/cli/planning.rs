@@ -133,6 +133,7 @@ impl RequestArgs {
             keeps_values: false,
             late_watches: Vec::new(),
             aside: Vec::new(),
+            stand_in: None,
             once: self.once_mode(&texts)?,
             texts,
             tenants: self.databases.tenants(),

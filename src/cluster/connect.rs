@@ -10,7 +10,7 @@ use super::missing_grant::quoted_account;
 use super::session::pool::Pool;
 use super::sql_log::SqlLog;
 use super::{ClusterError, Session};
-use crate::config::{Address, Node, Settings, Timeouts};
+use crate::config::{Address, Node, Settings, Timeouts, Tls, TlsMode};
 use crate::join::join_all;
 use crate::server_error;
 
@@ -81,6 +81,20 @@ impl Connector {
             pool: Pool::default(),
             sql_log: SqlLog::default(),
         })
+    }
+
+    /// The way to one server outside the cluster, whose account has no password.
+    pub(crate) fn for_local_server(&self, node: Node, user: String) -> Self {
+        let origin = node.name.clone();
+        let tls = Tls { mode: TlsMode::Disabled, ..Tls::default() };
+        Self {
+            nodes: vec![node],
+            away: Vec::new(),
+            credentials: Credentials { user, password: None, origin, tls },
+            read_only: false,
+            pool: Pool::default(),
+            ..self.clone()
+        }
     }
 
     /// This connector, reporting to `progress`.

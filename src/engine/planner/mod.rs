@@ -23,6 +23,7 @@ mod rehearse;
 mod row_checks;
 mod row_count;
 mod stages;
+mod stand_in;
 mod syntax;
 mod tables;
 mod unreplicated;
@@ -35,9 +36,10 @@ pub use preflight::{failure, readiness};
 pub use rehearse::{Rehearsed, rehearse};
 pub(super) use row_checks::samples;
 pub(super) use row_count::{ChunkCandidate, child_count_sql, count_matched, rows_examined};
+pub use stand_in::StandIn;
+pub(super) use tables::sizes_of;
 pub(crate) use writer::find_writer;
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use files::Selected;
@@ -50,7 +52,6 @@ use tables::KnownTables;
 
 use crate::cluster::Connector;
 use crate::config::Settings;
-use crate::ddl::Loss;
 use crate::ddl::ServerProfile;
 use crate::ddl::model::Catalog;
 use crate::failure::Failure;
@@ -94,6 +95,8 @@ pub struct Request {
     pub aside: Vec<(String, u64)>,
     /// The watches that the earlier statements of that tool need before this one.
     pub late_watches: Vec<LateWatch>,
+    /// In a dry run of `migrate`: where the tables are as the tool's earlier statements leave them.
+    pub stand_in: Option<StandIn>,
 }
 
 /// Whether files that have run in a database are left out.
@@ -146,6 +149,7 @@ impl Request {
             keeps_values: false,
             aside: Vec::new(),
             late_watches: Vec::new(),
+            stand_in: None,
         }
     }
 
@@ -164,8 +168,6 @@ pub struct Planned {
     pub plan: Plan,
     /// The results of the preflight and the other checks made while planning.
     pub findings: Vec<Finding>,
-    /// By statement number: the data loss if it were planned alone. The plan itself ignores losses in objects that it created.
-    pub losses_alone: BTreeMap<usize, Vec<Loss>>,
     /// The server version and settings that the plan assumes.
     pub profile: ServerProfile,
 }
@@ -181,6 +183,7 @@ struct Choices<'a> {
     keeps_values: bool,
     aside: &'a [(String, u64)],
     late_watches: &'a [LateWatch],
+    stand_in: Option<&'a StandIn>,
 }
 
 /// Plans on a live cluster. Reads only.
@@ -209,6 +212,7 @@ pub fn plan<'a>(
                 keeps_values,
                 aside: &request.aside,
                 late_watches: &request.late_watches,
+                stand_in: request.stand_in.as_ref(),
             },
         )
         .await?;
@@ -219,12 +223,7 @@ pub fn plan<'a>(
         secrets::unmask_object_names(request.texts.iter().map(|text| text.name.as_str()).chain(database));
         let Selected { texts, files, findings } = planning.select(request).await?;
         if texts.is_empty() && files.once.is_some() {
-            return Ok(Planned {
-                plan: planning.only_records(files, Vec::new()),
-                findings,
-                losses_alone: BTreeMap::new(),
-                profile: planning.profile,
-            });
+            return Ok(Planned { plan: planning.only_records(files, Vec::new()), findings, profile: planning.profile });
         }
         Analyzer { texts: &texts, way, database, profile: &planning.profile, programs: &[] }
             .check_size()
@@ -242,7 +241,7 @@ pub fn plan<'a>(
         if analyses.statements.is_empty() {
             check_empty_plan_allowed(&texts, way, &analyses.files)?;
             let plan = planning.only_records(PlannedFiles::default(), analyses.files);
-            return Ok(Planned { plan, findings, losses_alone: BTreeMap::new(), profile: planning.profile });
+            return Ok(Planned { plan, findings, profile: planning.profile });
         }
         let anew = |catalog: &mut Catalog| analyze(catalog).map(|analyses| analyses.statements);
         let (unparsed, rehearsed) = tokio::join!(
@@ -284,6 +283,7 @@ pub(crate) fn recheck<'a>(
             keeps_values: false,
             aside: &[],
             late_watches: &[],
+            stand_in: None,
         };
         let planning = Planning::observe(connector, settings, choices).await?;
         saved.collect_secrets();
@@ -328,8 +328,6 @@ fn decide<'a>(
         let mut obstacles = planning.query_rows(&tables, &mut analyses, refused).await;
         planning.find_dependents(&mut tables, &mut analyses, &mut obstacles).await;
         planning.check_nodes(&tables, &mut analyses, &mut obstacles).await?;
-        let losses_alone =
-            analyses.iter().map(|analysis| (analysis.index, analysis.judgement.destroys.clone())).collect();
         let mut staying: Option<Finding> = None;
         loop {
             let mut plan = planning.choose_methods(&tables, analyses.clone(), &obstacles, can_drain).await;
@@ -357,7 +355,7 @@ fn decide<'a>(
                 let verdict = if plan.rolls() { finding.verdict } else { Verdict::Warned };
                 findings.push(Finding { verdict, ..finding });
             }
-            return Ok(Planned { plan, findings, losses_alone, profile: planning.profile.clone() });
+            return Ok(Planned { plan, findings, profile: planning.profile.clone() });
         }
     })
 }

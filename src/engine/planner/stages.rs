@@ -8,6 +8,7 @@ use super::cluster_state::{ClusterState, profile, reference, rolling, smallest_b
 use super::files::{Selected, Selector};
 use super::programs::{dependents, old_texts};
 use super::rehearse::{Rehearsed, rehearse};
+use super::stand_in::leave_checks_to_run;
 use super::tables::KnownTables;
 use super::{
     Choices, Request, absent, basis, connections, guards, keep_dropped, preflight, recent_queries, row_checks,
@@ -52,6 +53,8 @@ pub(super) struct Planning<'a> {
     pub(super) profile: ServerProfile,
     /// The node with the fewest writes. It gets the planning queries that any node could answer.
     quietest: &'a Node,
+    /// Who is asked about definitions, and rehearses: the quietest node, or the stand-in.
+    defining: (&'a Connector, &'a Node),
     /// The planning account, if it is read-only and no account for changes is configured.
     read_only_account: Option<String>,
     revertible_swaps: Result<Vec<RevertibleSwap>, ClusterError>,
@@ -84,6 +87,7 @@ impl<'a> Planning<'a> {
         }
         let server = reference(&cluster.nodes)?.clone();
         let (profile, quietest) = (profile(&server), connector.node(&cluster.quietest).map_err(unobservable_failure)?);
+        let stand_in = choices.stand_in.and_then(|it| Some((&it.connector, it.connector.nodes().first()?)));
         let read_only_account = read_only.filter(|_| !settings.changed_by_another);
         let journal = quote_name(&settings.journal.database);
         let revertible_swaps =
@@ -96,6 +100,7 @@ impl<'a> Planning<'a> {
             server,
             profile,
             quietest,
+            defining: stand_in.unwrap_or((connector, quietest)),
             read_only_account,
             revertible_swaps,
         })
@@ -119,9 +124,9 @@ impl<'a> Planning<'a> {
     /// Finds the statements that CALLs, blocks and prepared statements would run. `--read-only` skips it: it needs scratch
     /// databases.
     pub(super) async fn expand_calls(&self, mut texts: Vec<Text>, way: Direction, database: Option<&str>) -> Vec<Text> {
+        let (connector, node) = self.defining;
         if !self.settings.read_only
-            && let Err(error) =
-                expand_calls(self.connector, self.quietest, &mut texts, way, database, &self.profile.settings).await
+            && let Err(error) = expand_calls(connector, node, &mut texts, way, database, &self.profile.settings).await
         {
             tracing::warn!("The statements that the migration calls or prepares could not be read. {error}");
         }
@@ -134,14 +139,17 @@ impl<'a> Planning<'a> {
             return Err(self.without_database(unqualified).await);
         }
         self.connector.report_wait("reading the tables concerned");
-        Ok(tables::read_tables(self.connector, &named, &self.profile, database).await)
+        let mut tables = tables::read_tables(self.defining.0, &named, &self.profile, database).await;
+        if let Some(stand_in) = self.choices.stand_in {
+            stand_in.resize(&mut tables.sizes);
+        }
+        Ok(tables)
     }
 
     /// Finds replacements for the migration's drops that keep the column or table under a hidden name, for `restore`.
     pub(super) async fn keep_dropped(&self, analyzer: &Analyzer<'_>, tables: &KnownTables) -> Result<Keeping, Failure> {
-        keep_dropped::find_keeping_rewrites(self.connector, self.quietest, self.settings, analyzer, tables)
-            .await
-            .map_err(unreadable)
+        let (connector, node) = self.defining;
+        keep_dropped::find_keeping_rewrites(connector, node, self.settings, analyzer, tables).await.map_err(unreadable)
     }
 
     /// The planning inputs without obstacles. They suffice for rewrites: rows and privileges block a split statement as they do
@@ -170,7 +178,8 @@ impl<'a> Planning<'a> {
         if self.choices.carried.is_some() {
             return Ok(BTreeMap::new());
         }
-        syntax::check(self.connector, self.quietest, analyses).await.map_err(unobservable_failure)
+        let (connector, node) = self.defining;
+        syntax::check(connector, node, analyses).await.map_err(unobservable_failure)
     }
 
     /// Runs the statements on empty copies of their tables. They are analyzed `anew` where that corrects a definition.
@@ -181,33 +190,46 @@ impl<'a> Planning<'a> {
         analyses: Vec<Analysis>,
         anew: impl Fn(&mut Catalog) -> Result<Vec<Analysis>, Failure>,
     ) -> Result<Rehearsed, Failure> {
-        let Self { connector, quietest, settings, .. } = *self;
+        let Self { defining: (connector, node), settings, .. } = *self;
         let seen = (&tables.before, &tables.sizes);
-        let (max_stall, limit) = (settings.policy.max_stall, self.choices.check_timeout);
         let (mut counted, is_corrected) = (analyses.clone(), Cell::new(false));
         let anew = |catalog: &mut Catalog| {
             is_corrected.set(true);
             anew(catalog)
         };
         let (rehearsed, ()) = tokio::join!(
-            rehearse(connector, quietest, settings.read_only, seen, analyses, &anew),
-            Box::pin(row_count::count_rows(connector, quietest, &tables.sizes, &mut counted, max_stall, limit))
+            rehearse(connector, node, settings.read_only, seen, analyses, &anew),
+            Box::pin(self.count_rows(tables, &mut counted))
         );
         let mut rehearsed = rehearsed?;
         // Without a rehearsal, only the children's definitions show what their foreign keys forbid.
         if rehearsed.finding.is_some()
-            && let Some(mut catalog) = tables.with_children(connector, quietest).await
+            && let Some(mut catalog) = tables.with_children(connector, node).await
         {
             rehearsed.analyses = anew(&mut catalog)?;
         }
         if is_corrected.get() {
-            row_count::count_rows(connector, quietest, &tables.sizes, &mut rehearsed.analyses, max_stall, limit).await;
+            self.count_rows(tables, &mut rehearsed.analyses).await;
         } else {
             for (analysis, Analysis { backfill, .. }) in rehearsed.analyses.iter_mut().zip(counted) {
                 analysis.backfill = backfill;
             }
         }
         Ok(rehearsed)
+    }
+
+    async fn count_rows(&self, tables: &KnownTables, analyses: &mut [Analysis]) {
+        let (max_stall, limit) = (self.settings.policy.max_stall, self.choices.check_timeout);
+        match self.choices.stand_in {
+            Some(stand_in) => stand_in.set_changed_rows(analyses),
+            None => {
+                row_count::count_rows(self.connector, self.quietest, &tables.sizes, analyses, max_stall, limit).await
+            }
+        }
+    }
+
+    fn meets_todays_rows(&self, analysis: &Analysis) -> bool {
+        self.choices.stand_in.is_none_or(|stand_in| stand_in.meets_todays_rows(analysis))
     }
 
     /// Looks for rows on which a schema change would fail. `refused` is what the server has refused without any row.
@@ -223,6 +245,10 @@ impl<'a> Planning<'a> {
         let mut obstacles = Obstacles::default();
         let situation = self.situation(&tables.sizes);
         for analysis in analyses.iter_mut().filter(|it| it.is_valid_change()) {
+            if !self.meets_todays_rows(analysis) {
+                leave_checks_to_run(analysis);
+                continue;
+            }
             self.connector.report_wait(format!("checking whether statement {} can run on the rows", analysis.index));
             if self.choices.keeps_values {
                 row_checks::demand_exact_values(analysis);
@@ -267,8 +293,8 @@ impl<'a> Planning<'a> {
         analyses: &mut [Analysis],
         obstacles: &mut Obstacles,
     ) -> Result<(), Failure> {
-        let (connector, all) = (self.connector, &self.cluster.nodes);
-        let found = unreplicated::obstacles(connector, self.quietest, all, tables, analyses, &self.choices).await;
+        let ((connector, node), all) = (self.defining, &self.cluster.nodes);
+        let found = unreplicated::obstacles(connector, node, all, tables, analyses, &self.choices).await;
         for (index, reason) in found.map_err(unobservable_failure)? {
             obstacles.of_statements.entry(index).or_default().push(reason);
         }
@@ -277,8 +303,8 @@ impl<'a> Planning<'a> {
         {
             obstacles.of_statements.entry(analysis.index).or_default().push(virtual_index::obstacle());
         }
-        guards::annotate(connector, self.settings, all, tables, analyses).await;
-        obstacles.unguardable = guards::why_unguardable(connector, self.quietest, all, tables, analyses).await;
+        guards::annotate(self.connector, self.settings, all, tables, analyses).await;
+        obstacles.unguardable = guards::why_unguardable(connector, node, all, tables, analyses).await;
         let watched = analyses.iter().flat_map(|analysis| &analysis.backfill.watches).map(WantedWatch::table);
         let watched = watched.chain(self.choices.late_watches.iter().map(LateWatch::table));
         let objection = |table: &TableName| seen_nodes(all).find_map(|(_, facts)| TableGuards::objection(table, facts));
@@ -305,19 +331,23 @@ impl<'a> Planning<'a> {
         let mut plan = build(analyses.clone(), &situation);
         let (connector, nodes) = (self.connector, &self.cluster.nodes);
         let account = (self.choices.stage == Stage::BeforeRun).then_some(self.server.account.as_str());
+        // A stand-in has none of the cluster's accounts.
+        let definer = self.settings.policy.definer.as_deref().or(account).filter(|_| self.choices.stand_in.is_none());
+        let asks_rows = analyses.iter().all(|analysis| self.meets_todays_rows(analysis));
         // Each round rules out a method for some statements, and they fall to the next one.
         loop {
             let mut changed = shadow_table::preflight::rule_out(
-                connector,
-                self.quietest,
+                self.defining.0,
+                self.defining.1,
                 nodes,
                 tables.graph.as_ref(),
                 &plan,
-                account,
+                definer,
                 &mut analyses,
             )
             .await
-                || row_checks::rule_out_copies(connector, self.quietest, &plan, &mut analyses, &self.choices).await
+                || asks_rows
+                    && row_checks::rule_out_copies(connector, self.quietest, &plan, &mut analyses, &self.choices).await
                 || connections::rule_out_hanging_methods(connector, self.quietest, may_roll, &plan, &mut analyses)
                     .await
                 || self.rehearse_swaps(tables, &mut plan, &mut analyses).await;
@@ -332,7 +362,7 @@ impl<'a> Planning<'a> {
             }
             plan = build(analyses.clone(), &situation);
         }
-        shadow_table::family::suggest_rewritten_file(connector, self.quietest, &mut plan).await;
+        shadow_table::family::suggest_rewritten_file(self.defining.0, self.defining.1, &mut plan).await;
         shadow_table::preflight::warn(&mut plan, nodes, account);
         drop_refused_advice(&mut plan, |wanted, accepted| {
             build(analyses.clone(), &Situation { wanted, accepted, ..situation })
@@ -362,10 +392,8 @@ impl<'a> Planning<'a> {
         if self.settings.read_only {
             return false;
         }
-        let settings = &tables.before.settings;
-        match Box::pin(swaps::first_failure(self.connector, self.quietest, plan, analyses, &tables.sizes, settings))
-            .await
-        {
+        let ((connector, node), settings) = (self.defining, &tables.before.settings);
+        match Box::pin(swaps::first_failure(connector, node, plan, analyses, &tables.sizes, settings)).await {
             Ok(Some((at, why))) => {
                 analyses[at].methods.alter_step = Some(Err(format!("It was tried on empty copies. {why}")));
                 return true;
@@ -381,7 +409,8 @@ impl<'a> Planning<'a> {
     /// Keeps the texts of the stored programs that the plan drops or replaces. The steps of a tool are never reverted.
     pub(super) async fn keep_old_texts(&self, plan: &mut Plan) {
         if self.choices.carried.is_none() {
-            Box::pin(old_texts::keep(self.connector, self.quietest, &self.profile, plan)).await;
+            let (connector, node) = self.defining;
+            Box::pin(old_texts::keep(connector, node, &self.profile, plan)).await;
         }
     }
 

@@ -14,7 +14,7 @@ use crate::plan::facts::{NodeFacts, NodeObservation, TableName, seen_nodes};
 use crate::plan::{Analysis, Level, Plan, ShadowTable, TableGuards};
 use crate::reason_code::ReasonCode;
 
-/// Rules out the shadow table for statements where it would fail. `account` is the one that will run it.
+/// Rules out the shadow table for statements where it would fail. `definer` is that of the mirrors, if it is known.
 /// Returns whether the plan must be built again.
 pub(crate) async fn rule_out(
     connector: &Connector,
@@ -22,7 +22,7 @@ pub(crate) async fn rule_out(
     nodes: &[NodeObservation],
     graph: Option<&TableGraph>,
     plan: &Plan,
-    account: Option<&str>,
+    definer: Option<&str>,
     analyses: &mut [Analysis],
 ) -> bool {
     let mut ruled_out = false;
@@ -33,7 +33,6 @@ pub(crate) async fn rule_out(
             .find_map(|(_, facts)| tables.iter().find_map(|table| why_unusable_on_node(table, &connected, facts)));
         if objection.is_none() {
             // An error is left to the run, which reads the same before it begins.
-            let definer = plan.policy.definer.as_deref().or(account);
             let read =
                 connector.observe(node, async |session| why_cannot_carry_over(session, tables, definer).await).await;
             objection = read.ok().flatten();

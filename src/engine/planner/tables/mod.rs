@@ -110,10 +110,7 @@ pub(super) async fn read_tables(
             if *doc_id != facts.doc_id {
                 *doc_id = None;
             }
-            match seen.sizes.get_mut(&name) {
-                Some(known) => merge_table_facts(known, facts),
-                None => drop(seen.sizes.insert(name, facts)),
-            }
+            add_table_facts(&mut seen.sizes, name, facts);
         }
     }
     let Some((node, reference)) = snapshots.shown.first() else { return seen };
@@ -236,6 +233,23 @@ async fn names_of(session: &mut Session, catalog: &mut Catalog) -> Result<(), Cl
         catalog.know_accounts(accounts?);
     }
     Ok(())
+}
+
+/// The tables of these databases, as large as a plan would take them.
+pub(crate) async fn sizes_of(connector: &Connector, databases: &[String]) -> BTreeMap<TableName, TableFacts> {
+    let seen = connector.observe_all(async |session| tables(session, Tables::Of(databases)).await).await;
+    let mut sizes = BTreeMap::new();
+    for (name, facts) in seen.into_iter().flatten().flat_map(|node| node.tables) {
+        add_table_facts(&mut sizes, name, facts);
+    }
+    sizes
+}
+
+fn add_table_facts(sizes: &mut BTreeMap<TableName, TableFacts>, name: TableName, facts: TableFacts) {
+    match sizes.get_mut(&name) {
+        Some(known) => merge_table_facts(known, facts),
+        None => drop(sizes.insert(name, facts)),
+    }
 }
 
 /// Merges two nodes' facts about one table. The rows are the same, so fresh statistics win; the file size is the larger one.
