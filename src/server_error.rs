@@ -22,6 +22,7 @@ pub(crate) const KILL_DENIED_ERROR: u16 = 1095;
 pub(crate) const UNKNOWN_TABLE: u16 = 1109;
 pub(crate) const TOO_BIG_ROWSIZE: u16 = 1118;
 pub(crate) const WRONG_VALUE_COUNT_ON_ROW: u16 = 1136;
+pub(crate) const INVALID_USE_OF_NULL: u16 = 1138;
 pub(crate) const NONEXISTING_GRANT: u16 = 1141;
 pub(crate) const TABLEACCESS_DENIED_ERROR: u16 = 1142;
 pub(crate) const COLUMNACCESS_DENIED_ERROR: u16 = 1143;

@@ -336,7 +336,7 @@ impl Reply {
     }
 
     /// The row count and the insert id of an OK. `None` for a result.
-    pub(super) fn counts(&self) -> Option<(u64, u64)> {
+    pub(crate) fn counts(&self) -> Option<(u64, u64)> {
         let rest = self.bytes.get(HEADER_BYTES..)?.strip_prefix(&[0])?;
         let (rows, length) = length_encoded_int(rest)?;
         Some((rows, length_encoded_int(rest.get(length..)?)?.0))

@@ -29,7 +29,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep};
 
 pub(crate) use backend::{BackendConnection, Reply, ServerError, Texts};
-pub(crate) use dry_run::Throwaway;
+pub(crate) use dry_run::{Throwaway, Trial, TriedWrite};
 pub(crate) use replay::Write;
 use replay::{Answer, Doubt, EarlyCommit, MemoryIndex, Replay};
 use sizes::Sizes;
@@ -63,8 +63,8 @@ pub enum Request {
     Settled(Vec<EarlyCommit>, Waiting),
     /// The transaction of these early commits has ended without a commit.
     Stranded(Vec<EarlyCommit>, Waiting),
-    /// In a dry run: a client has run this row change, which would commit early if it is large on the real tables.
-    MayCommitEarly(Write, Waiting),
+    /// In a dry run: what a client has done on the throwaway server.
+    Tried(Trial),
     /// A client is about to lock tables, or has given its locks back.
     Lock(Lock, Waiting),
     /// In a dry run: a client has logged in whose account sees these databases.

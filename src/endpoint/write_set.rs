@@ -47,14 +47,24 @@ impl WriteSet {
 
     /// Adds a statement that has changed so many rows of a table, with so many bytes in all.
     pub(crate) fn add(&mut self, table: Option<TableName>, rows: u64, bytes: u64) {
+        self.add_statements(table, rows, bytes, 1);
+    }
+
+    /// Like [`Self::add`], for so many `statements` together.
+    pub(crate) fn add_statements(&mut self, table: Option<TableName>, rows: u64, bytes: u64, statements: u64) {
         if rows > 0 {
             let sum = self.by_table.entry(table).or_default();
-            *sum = Changed { rows: sum.rows + rows, bytes: sum.bytes + bytes, statements: sum.statements + 1 };
+            *sum = Changed { rows: sum.rows + rows, bytes: sum.bytes + bytes, statements: sum.statements + statements };
         }
     }
 
     pub(crate) fn rows(&self) -> u64 {
         self.by_table.values().map(|changed| changed.rows).sum()
+    }
+
+    /// For how long its commit holds up the writes of the cluster.
+    pub(crate) fn seconds(&self) -> f64 {
+        self.by_table.values().map(Changed::seconds).sum()
     }
 
     /// Whether `apply` would not send so much as one transaction. Each table uses up a share of the limit for its rows.
@@ -68,7 +78,7 @@ impl WriteSet {
 
     /// The stall that must be announced before this commits; `None` if it is within the policy.
     pub(crate) fn stall(&self, max_stall: Duration) -> Option<Stall> {
-        let seconds = self.by_table.values().map(Changed::seconds).sum();
+        let seconds = self.seconds();
         if !self.is_over_limit(max_stall) && seconds <= max_stall.max(SHORTEST_STALL).as_secs_f64() {
             return None;
         }

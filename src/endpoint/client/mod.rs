@@ -6,6 +6,7 @@ mod early_commits;
 mod pump;
 mod row_change;
 mod session_bound;
+mod trial;
 mod writes;
 
 use std::io;
@@ -27,7 +28,7 @@ use super::classify::{Intent, Prepared, PreparedText, classify, may_hold_ddl, ma
 use super::response::{Form, Kind, MORE_RESULTS, Response};
 use super::shape::{Extent, Shape};
 use super::transaction::{End, Handling, Transaction};
-use super::{Change, EndpointState, Lock, Registration, Request, Waiting, dry_run};
+use super::{Change, EndpointState, Lock, Registration, Request, Trial, Waiting, dry_run};
 use crate::ddl::ast::ObjectName;
 use crate::dml::{Name, SessionUse, with_row_count};
 use crate::plan::{OWN_SESSION_VARIABLE, is_unreplicated, locked_tables};
@@ -376,10 +377,14 @@ impl Client {
         self.announce_unreadable().await;
         self.track_session_effects(text, asked);
         let (change, began) = (self.weigh(Shape::of(text, self.dialect), None, 0).await?, Instant::now());
+        let tried = if self.shared.throwaway.is_some() { Some(self.about_to_try(text, None).await?) } else { None };
         self.relay_command(message, Kind::Results).await?;
         let has_failed = self.backend.lock().await.has_failed;
         if !has_failed {
-            self.count_rows(&change, began).await;
+            match tried {
+                Some(write) => drop(self.report_write(write).await),
+                None => self.count_rows(&change, began).await,
+            }
             self.note_write_outcome(expected, Reply::done()).await?;
         }
         self.after_statement(has_failed).await;
@@ -396,7 +401,7 @@ impl Client {
             row_count.map(|rows| with_row_count(part.text, self.dialect, i64::try_from(rows).unwrap_or(i64::MAX)));
         let command = [&[command::QUERY][..], replaced.as_ref().map_or(part.bytes, String::as_bytes)].concat();
         let may_repeat = self.handling(part.is_utf8(), 0).await == Handling::Repeat;
-        if may_repeat && asked == Intent::Call && replaced.is_none() {
+        if may_repeat && asked == Intent::Call && replaced.is_none() && self.shared.throwaway.is_none() {
             self.announce_unreadable().await;
             let reply = self.run_change(part.text, true, number).await?;
             self.track_session_effects(part.text, &asked);
@@ -808,6 +813,7 @@ impl Client {
     async fn end_transaction(&mut self, end: End) {
         let status = self.backend.lock().await.status();
         let mut ended = self.transaction.close(status);
+        self.report(|| Trial::Ended { session: self.registration.thread, is_committed: end == End::Committed });
         let stall = ended.take_stall(self.shared.policy.max_stall).filter(|_| end == End::Committed);
         // All requests go out at once: the client may have its answer already, and exit.
         tokio::join!(

@@ -64,6 +64,9 @@ impl Client {
     /// Runs a statement that may change rows.
     pub(super) async fn run_row_change(&mut self, sent: Sent<'_>, number: &mut u8) -> io::Result<Reply> {
         self.backend.lock().await.row_count = None;
+        if let Some(server) = self.shared.throwaway.clone() {
+            return self.try_row_change(sent, &server).await;
+        }
         let change = self.weigh(sent.shape.clone(), sent.home, sent.command.len()).await?;
         let mut why_whole = match self.announce_row_change(sent.text, sent.asked, sent.home).await? {
             Some(refusal) if refusal.error.is_some() => return Ok(refusal),

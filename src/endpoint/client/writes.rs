@@ -12,8 +12,8 @@ use crate::dml::{self, Change, Clauses, SessionUse, Verb};
 use crate::endpoint::backend::Reply;
 use crate::endpoint::classify::Intent;
 use crate::endpoint::replay::{Answer, Doubt, MemoryIndex, Ran, Verdict, Write};
-use crate::endpoint::transaction::{End, Handling};
-use crate::endpoint::{Repetition, Request, Waiting, digest};
+use crate::endpoint::transaction::End;
+use crate::endpoint::{Repetition, Request, Trial, Waiting, digest};
 use crate::server_error;
 use crate::sql::{self, Dialect, TokenKind, has_secret_keyword};
 
@@ -47,8 +47,6 @@ pub(super) struct Expected {
     verdict: Verdict,
     /// How many row changes were pending before this one.
     after: usize,
-    /// In a dry run: the real run commits it early, if it is large there.
-    may_commit_early: bool,
 }
 
 impl Client {
@@ -77,7 +75,9 @@ impl Client {
             }
             Intent::Other | Intent::Set => {
                 self.shared.note_query(text);
-                self.shared.replay().note_read(tables_read(text, self.dialect));
+                let tables = tables_read(text, self.dialect);
+                self.report(|| Trial::Read(tables.clone()));
+                self.shared.replay().note_read(tables);
             }
             _ => {}
         }
@@ -118,14 +118,9 @@ impl Client {
             digest: Some(digest),
             reads_rows: change.as_ref().is_none_or(|change| reads_rows(&inner, change, self.dialect)),
             doubt,
-            sql: (values.is_empty() && change.is_some() && inner == text).then(|| text.to_owned()),
             ..Write::default()
         };
-        let may_commit_early = self.shared.throwaway.is_some()
-            && matches!(asked, Intent::Bulk(_))
-            && !self.backend.lock().await.autocommits()
-            && self.handling(true, u64::MAX).await == Handling::Chunk;
-        Ok(Some(Expected { write, text: inner, verdict, after: self.transaction.writes.len(), may_commit_early }))
+        Ok(Some(Expected { write, text: inner, verdict, after: self.transaction.writes.len() }))
     }
 
     /// Like [`Self::describe_write`], for a prepared statement. `bound` is its text with its `values`, where that is certain.
@@ -145,7 +140,6 @@ impl Client {
             if expected.verdict == Verdict::New && verdict != Verdict::New {
                 (expected.write.digest, expected.verdict) = (Some(of_text), verdict);
             }
-            expected.write.sql = (!expected.write.tables.is_empty()).then(|| bound.to_owned());
             Expected { text: bound.to_owned(), ..expected }
         }))
     }
@@ -205,11 +199,7 @@ impl Client {
 
     /// Notes how a row change has ended. Returns the answer for the client.
     pub(super) async fn note_write_outcome(&mut self, expected: Option<Expected>, reply: Reply) -> io::Result<Reply> {
-        let Some(Expected { write, text, verdict, after, may_commit_early }) = expected else { return Ok(reply) };
-        let reply = match write.sql.as_ref().filter(|_| self.shared.throwaway.is_some() && !self.writes.by_engine) {
-            Some(sql) => self.backend.lock().await.retry_if_parent_missing(sql, reply).await?,
-            None => reply,
-        };
+        let Some(Expected { write, verdict, after, .. }) = expected else { return Ok(reply) };
         self.transaction.writes.truncate(after);
         let is_repeating = self.shared.replay().is_repeating(&write.database);
         match (&reply.error, verdict) {
@@ -231,13 +221,7 @@ impl Client {
                 if reply.has_run_record {
                     return Ok(reply);
                 }
-                if may_commit_early {
-                    // It counts also if the client rolls back.
-                    let write = Write { sql: Some(text), ..write };
-                    self.tell_engine(|waiting| Request::MayCommitEarly(write, waiting)).await;
-                } else {
-                    self.transaction.writes.push(write);
-                }
+                self.transaction.writes.push(write);
             }
         }
         Ok(reply)

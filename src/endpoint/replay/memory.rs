@@ -25,9 +25,6 @@ pub struct Write {
     /// Why the record alone cannot answer it a second time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub doubt: Option<Doubt>,
-    /// The statement's text, with its bound values written into it; `None` where that is not certain. Values never reach the journal.
-    #[serde(skip)]
-    pub sql: Option<String>,
 }
 
 /// Why a completed statement that comes again is neither skipped nor run without a person's word.

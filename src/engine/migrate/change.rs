@@ -1,7 +1,5 @@
 //! Handles one change that a migration tool has sent: skips it if already completed, or else plans, confirms and runs it.
 
-use std::time::Duration;
-
 use super::care::sent_schema_change;
 use super::empty_tables::strike_losses_of_empty_tables;
 use super::question::{Question, statement_id};
@@ -10,8 +8,10 @@ use super::refusal::{self, ClientError, ErrorSource, RefusalKind};
 use super::resent::Resent;
 use super::shortcut::Shortcut;
 use super::sources::Care;
+use super::statement_plan::{plan_alone, request_for, warnings_of};
 use super::tool_session::{ClientAccount, ToolSession, broken_session_failure, optimize_table_reply};
 use super::{Migration, unreplicated_names, without_run};
+use crate::ddl::Reason;
 use crate::ddl::ast::Kind;
 use crate::endpoint::replay::{Answer, Stop, Verdict};
 use crate::endpoint::{Change, Committed, Endpoint, Reply};
@@ -19,26 +19,17 @@ use crate::engine::Signals;
 use crate::engine::apply::apply_for;
 use crate::engine::apply::context::tool_request::{ClientSession, ToolRequest};
 use crate::engine::apply::safeguard::speller;
-use crate::engine::planner::{self, Carried, Planned, Request};
-use crate::engine::runtime::replicas::findings::on_readers;
+use crate::engine::planner::{self, Planned, Request};
 use crate::engine::runtime::reporter::{Listener, report_without_run};
 use crate::event::Event;
 use crate::failure::Failure;
-use crate::migration::Text;
 use crate::ordering::CLUSTER_HANG;
 use crate::plan::check::Finding;
-use crate::plan::{
-    LOCK_RELEASED, LateWatch, Method, NO_BALANCER, NewTables, Override, Plan, PlannedStatement, ROWS_UNCHECKED,
-    WITHOUT_FOREIGN_KEY_CHECKS, WRITE_STALL,
-};
+use crate::plan::{LateWatch, Method, NewTables, Plan, PlannedStatement, WITHOUT_FOREIGN_KEY_CHECKS};
 use crate::reason_code::ReasonCode;
 use crate::report::run::one_line;
-use crate::report::warnings;
 use crate::run::{Ending, Outcome};
 use crate::sql::without_secrets;
-
-/// The timeout for row checks in the first, quick plan of a statement.
-const QUICK_ROW_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Migration<'_> {
     /// Plans and runs what a client asks for. The answer is for the client.
@@ -181,17 +172,17 @@ impl Migration<'_> {
             }
             let mut shown = planned.plan.shown();
             strike_losses_of_empty_tables(self.connector, &mut shown, |_| false).await;
-            let question = Question::of(&id, sql, &shown, &shown.statements);
+            self.locks.check().await;
+            let unfenced = self.locks.why_not_fenced(change.backend.lock().await.thread());
+            let question = Question::of(&id, sql, &shown, self.settings, unfenced);
             let mut question =
                 question.ok_or_else(|| refusal::refused_plan_error(&shown, sql, session.database.as_deref()))?;
-            self.locks.check().await;
-            self.add_own_conditions(&mut question, &shown, change.backend.lock().await.thread());
             self.terms.add_conditions(&mut question, &care);
             if question.conditions.is_empty() {
                 break planned;
             }
             // Everything was already accepted and the statement is still refused, so do not ask again.
-            if question.answers().all(|answer| self.terms.accepted.contains(&answer)) {
+            if self.terms.accepts_all(&question) {
                 return Err(refusal::refused_plan_error(&shown, sql, session.database.as_deref()));
             }
             if !self.is_accepted(&question, sink, signals).await {
@@ -226,10 +217,8 @@ impl Migration<'_> {
 
     /// Reports the warnings of a plan, because nobody sees the plan itself.
     pub(super) fn warn(&mut self, plan: &Plan, findings: &[Finding], sink: &mut dyn Listener) {
-        for Finding { check, saw, advice, .. } in
-            [warnings::check_warnings(findings), warnings::statement_warnings(plan)].concat()
-        {
-            let text = format!("{} [{check}]", format!("{saw} {advice}").trim_end());
+        for Reason { code, text } in warnings_of(plan, findings) {
+            let text = format!("{text} [{code}]");
             if self.warned.insert(text.clone()) {
                 report_without_run(Event::Hint { node: None, text }, sink);
             }
@@ -265,18 +254,6 @@ impl Migration<'_> {
         reply
     }
 
-    /// Adds the conditions that the plan does not know: a table lock that cannot be fenced, and a roll without a balancer.
-    fn add_own_conditions(&self, question: &mut Question, plan: &Plan, thread: u32) {
-        if let Some(why) = self.locks.why_not_fenced(thread).filter(|_| !plan.accepts(LOCK_RELEASED)) {
-            let text = "The session has locked tables, and other writers cannot be kept out during this change.";
-            question.add(LOCK_RELEASED, format!("{text} {why}"));
-        }
-        if plan.rolls() && self.settings.balancers.is_empty() && !plan.accepts(NO_BALANCER) {
-            let text = "It rolls, and no load balancer is configured. You take each node out of rotation yourself.";
-            question.add(NO_BALANCER, text.to_owned());
-        }
-    }
-
     /// The node and thread id of the tool's sessions, and of those that hold its locks and the lease.
     pub(super) async fn own_sessions(&self, endpoint: &Endpoint) -> Vec<(String, u64)> {
         let waiting = endpoint.sessions().into_iter().map(|thread| (endpoint.node().name.clone(), thread));
@@ -287,7 +264,7 @@ impl Migration<'_> {
         all
     }
 
-    /// Plans one statement with the consents given for it. Tries a quick plan first, which suffices if the method is TOI.
+    /// Plans one statement with the consents given for it.
     pub(super) async fn plan(
         &mut self,
         endpoint: &Endpoint,
@@ -306,40 +283,9 @@ impl Migration<'_> {
         (sql, id): (&str, &str),
         watches: &[LateWatch],
     ) -> Result<Planned, Failure> {
-        let accepted = self.terms.for_all().chain(self.terms.for_one(id)).map(ToOwned::to_owned).collect();
-        let texts = vec![Text::new("statement", session.script(sql))];
-        let aside = self.own_sessions(endpoint).await;
-        let request = Request {
-            accepted,
-            aside,
-            wanted: self.terms.wanted,
-            late_watches: watches.to_vec(),
-            ..Request::new(texts, session.database.clone())
-        };
-        self.connector.keep_sessions();
-        if let Some(carried) = self.carried.take() {
-            // Do not accept unchecked rows in the quick plan: slow row checks are left to the full plan.
-            let accepted = request.accepted.iter().filter(|code| *code != ROWS_UNCHECKED).cloned().collect();
-            let quick =
-                Request { carried: Some(carried), accepted, check_timeout: QUICK_ROW_CHECK_TIMEOUT, ..request.clone() };
-            let mut planned = planner::plan(self.connector, self.settings, &quick).await?;
-            (planned.plan.accepted, planned.plan.check_timeout) =
-                (request.accepted.clone(), Some(request.check_timeout));
-            // Methods other than TOI depend on the clients' write load, which only the full plan measures.
-            if runs_wholly_in_toi(&planned.plan) {
-                self.carried = Some(carried);
-                return Ok(planned);
-            }
-        }
-        let mut planned = planner::plan(self.connector, self.settings, &request).await?;
-        planned.findings.extend(on_readers(&planned.plan, &[], self.connector).await);
-        self.carried = planned.plan.rates.filter(|_| runs_wholly_in_toi(&planned.plan)).map(|rates| Carried { rates });
-        // Force TOI only as the last resort: a roll may have become possible since the stall was accepted.
-        let may_stall = request.wanted == Override::Auto && self.terms.for_one(id).any(|code| code == WRITE_STALL);
-        if may_stall && planned.plan.refused().next().is_some() {
-            return planner::plan(self.connector, self.settings, &Request { wanted: Override::Toi, ..request }).await;
-        }
-        Ok(planned)
+        let (aside, late_watches) = (self.own_sessions(endpoint).await, watches.to_vec());
+        let request = Request { aside, late_watches, ..request_for(session, sql) };
+        plan_alone(self.connector, self.settings, &self.terms, &mut self.carried, id, request).await
     }
 
     /// Refuses a CALL or a block whose DDL could hang the cluster. The client's transaction stays open.
@@ -477,11 +423,6 @@ pub(super) async fn read_session_and_commit(change: &Change) -> Result<Result<To
         }
     }
     Ok(session)
-}
-
-/// Whether all of a plan runs in TOI.
-fn runs_wholly_in_toi(plan: &Plan) -> bool {
-    plan.statements.iter().all(|statement| statement.idle || statement.method() == Method::Toi)
 }
 
 /// Reports that a statement is skipped, and replies OK. An earlier command completed it, but ended before the tool noted that.

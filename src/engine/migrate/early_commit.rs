@@ -18,7 +18,7 @@ use crate::plan::PlannedStatement;
 use crate::text::thousands;
 
 /// What the run and the dry run say of such a statement.
-pub(super) const NO_ROLLBACK: &str =
+pub(crate) const NO_ROLLBACK: &str =
     "It cannot be rolled back: each chunk commits, although the tool has turned autocommit off.";
 
 /// Whether a row change can run in chunks. For no other is it worth taking the tool's rollback away.

@@ -64,9 +64,9 @@ mod row_change;
 mod shortcut;
 mod sources;
 mod stall;
+mod statement_plan;
 mod statements;
 mod still_applied;
-mod throwaway;
 mod tool_session;
 mod unreplicated;
 mod without_run;
@@ -80,7 +80,8 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 pub use answer::{Asking, OpenQuestion};
 pub use bypass::Baseline;
-pub use dry_run::{DryRun, Forecast};
+pub use dry_run::{Commits, DryRun, Forecast, RowForecast, Size, Step};
+pub(crate) use early_commit::NO_ROLLBACK;
 pub use history::CommandLine;
 use history::History;
 use locks::TableLocks;
@@ -461,7 +462,7 @@ impl<'a> Migration<'a> {
             Request::Announce(announcement, turn) => {
                 return Box::pin(self.hear((announcement, turn), endpoint, sink, signals)).await;
             }
-            Request::Copy(..) | Request::MayCommitEarly(..) => return None,
+            Request::Copy(..) | Request::Tried(_) => return None,
         };
         if self.command.is_none()
             && let Err(failure) = self.begin(Duration::ZERO, sink, signals).await

@@ -3,11 +3,12 @@
 use serde::{Deserialize, Serialize};
 
 use super::sources::Care;
+use crate::config::Settings;
 use crate::endpoint::{Seen, digest};
 use crate::ordering::CLUSTER_HANG;
 use crate::plan::{
-    COPIED_MEANWHILE, DATA_LOSS, FOREIGN_KEY_GAP, KEEP_CLIENT_VALUES, Override, PURGE_STOPS, Plan, PlannedStatement,
-    ROLL_UNSAFE, Strategy, TRIGGER_FAILS, WRITE_STALL,
+    COPIED_MEANWHILE, DATA_LOSS, FOREIGN_KEY_GAP, KEEP_CLIENT_VALUES, LOCK_RELEASED, NO_BALANCER, Override,
+    PURGE_STOPS, Plan, ROLL_UNSAFE, Strategy, TRIGGER_FAILS, WRITE_STALL,
 };
 use crate::reason_code::ReasonCode;
 use crate::report::run::one_line;
@@ -57,6 +58,11 @@ impl Terms {
         }
     }
 
+    /// Whether each condition of a question was accepted for its statement.
+    pub(super) fn accepts_all(&self, question: &Question) -> bool {
+        question.answers().all(|answer| self.accepted.contains(&answer))
+    }
+
     /// The command that starts the tool again, with these questions answered.
     pub fn next<'a>(&self, questions: impl IntoIterator<Item = &'a Question>, seen: &Seen) -> String {
         let mut answers: Vec<String> = Vec::new();
@@ -102,16 +108,11 @@ impl Question {
         Self { id: id.to_owned(), statement: one_line(&without_secrets(sql)), conditions: Vec::new() }
     }
 
-    /// Builds the question for the planned statements that implement `sql`. It has no conditions if no consent is needed. `None`
-    /// if one of them is refused whatever is accepted.
-    pub(super) fn of<'a>(
-        id: &str,
-        sql: &str,
-        plan: &Plan,
-        statements: impl IntoIterator<Item = &'a PlannedStatement>,
-    ) -> Option<Self> {
+    /// Builds the question for the plan of `sql`. It has no conditions if no consent is needed. `None` if the plan is refused
+    /// whatever is accepted. `unfenced` is why other writers cannot be kept out of the tables that the session has locked.
+    pub(super) fn of(id: &str, sql: &str, plan: &Plan, settings: &Settings, unfenced: Option<&str>) -> Option<Self> {
         let mut question = Self::about(id, sql);
-        for statement in statements {
+        for statement in &plan.statements {
             for loss in statement.destroys.iter().filter(|_| !plan.accepts(DATA_LOSS)) {
                 question.add(DATA_LOSS, loss.to_string());
             }
@@ -132,6 +133,14 @@ impl Question {
                 let stall = stall.map_or_else(|| statement.why(), |reason| reason.text.clone());
                 question.add(WRITE_STALL, format!("{stall} No other method can run it."));
             }
+        }
+        if let Some(why) = unfenced.filter(|_| !plan.accepts(LOCK_RELEASED)) {
+            let text = "The session has locked tables, and other writers cannot be kept out during this change.";
+            question.add(LOCK_RELEASED, format!("{text} {why}"));
+        }
+        if plan.rolls() && settings.balancers.is_empty() && !plan.accepts(NO_BALANCER) {
+            let text = "It rolls, and no load balancer is configured. You take each node out of rotation yourself.";
+            question.add(NO_BALANCER, text.to_owned());
         }
         Some(question)
     }

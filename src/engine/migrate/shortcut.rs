@@ -8,10 +8,12 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
+use super::question::Terms;
 use super::record::Entry;
 use super::tool_session::{ToolSession, broken_session_failure};
 use super::{Migration, without_run};
 use crate::cluster::{Connector, Node, Session, catch_up, snapshot};
+use crate::config::Settings;
 use crate::ddl::ast::Kind;
 use crate::endpoint::{Change, Endpoint, Reply};
 use crate::engine::apply::safeguard::speller::{Request, Speller};
@@ -56,7 +58,8 @@ impl Migration<'_> {
         endpoint: &Endpoint,
         sink: &mut dyn Listener,
     ) -> Result<Option<Reply>, Failure> {
-        let plan = self.plan_of_shortcut(change, session);
+        let tables = self.shortcut.as_ref().map(|shortcut| &shortcut.tables);
+        let plan = tables.and_then(|tables| plan_of_shortcut(tables, change, session, &self.terms, self.settings));
         if plan.is_none()
             || self.shortcut.as_ref().is_some_and(|it| it.verified_at.elapsed() > MAX_UNVERIFIED_BATCH_TIME)
         {
@@ -98,14 +101,6 @@ impl Migration<'_> {
         Ok(reply)
     }
 
-    fn plan_of_shortcut(&self, change: &Change, session: &ToolSession) -> Option<Plan> {
-        let is_free = self.terms.wanted == Override::Auto && self.settings.pacing == Pacing::default();
-        let (tables, database) = (&self.shortcut.as_ref().filter(|_| is_free)?.tables, session.database.as_deref());
-        let plan =
-            tables.plan(&change.sql, session.script(&change.sql), change.dialect, database, &self.settings.policy)?;
-        Some(Plan { sent: Some(without_secrets(&change.sql).into_owned()), ..plan })
-    }
-
     /// Compares the tables that were changed by shortcut on all nodes. If that fails, the command may change nothing more.
     pub(super) async fn verify_shortcuts(&mut self) -> Result<(), Failure> {
         let Some(shortcut) = &mut self.shortcut else { return Ok(()) };
@@ -129,6 +124,22 @@ impl Migration<'_> {
             Failure::new(ExitCode::Unknown, format!("{count} statement(s) on new tables were sent in TOI. {why}"));
         Err(self.unverified.insert(failure.next("schema verify")).clone())
     }
+}
+
+/// The plan of a statement that needs no run as long as its table is tiny.
+pub(super) fn plan_of_shortcut(
+    tables: &NewTables,
+    change: &Change,
+    session: &ToolSession,
+    terms: &Terms,
+    settings: &Settings,
+) -> Option<Plan> {
+    if terms.wanted != Override::Auto || settings.pacing != Pacing::default() {
+        return None;
+    }
+    let (script, database) = (session.script(&change.sql), session.database.as_deref());
+    let plan = tables.plan(&change.sql, script, change.dialect, database, &settings.policy)?;
+    Some(Plan { sent: Some(without_secrets(&change.sql).into_owned()), ..plan })
 }
 
 async fn all_nodes_are_clear(connector: &Connector, objects: &Objects) -> bool {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use sha2::{Digest, Sha256};
 
-use super::question::Question;
+use super::question::{Question, Terms};
 use super::record::Entry;
 use super::refusal::{self, ClientError};
 use super::{Ended, Migration};
@@ -16,7 +16,7 @@ use crate::endpoint::{Endpoint, Reply, Stall, TableSize, Weighing};
 use crate::engine::Signals;
 use crate::engine::runtime::reporter::{Listener, report_without_run};
 use crate::event::Event;
-use crate::plan::{Amount, LARGE_WRITE_SET, RowBytes};
+use crate::plan::{Amount, LARGE_WRITE_SET, Policy, RowBytes};
 use crate::sql::TableName;
 
 impl Migration<'_> {
@@ -66,10 +66,8 @@ impl Migration<'_> {
         sink: &mut dyn Listener,
         signals: &mut Signals,
     ) -> Option<ClientError> {
-        let question = question(stall);
-        let is_given = self.terms.for_all().chain(self.terms.for_one(&question.id)).any(|it| it == LARGE_WRITE_SET);
-        let must_ask = self.settings.policy.confirm_large_write_set && !stall.is_past && !is_given;
-        if !must_ask || self.is_accepted(&question, sink, signals).await {
+        let question = open_question(stall, &self.terms, &self.settings.policy)?;
+        if self.is_accepted(&question, sink, signals).await {
             return None;
         }
         Some(refusal::rolled_back_error(&question, self.terms.next([&question], &endpoint.seen())))
@@ -89,11 +87,15 @@ impl Migration<'_> {
     }
 }
 
-/// The question about a stall. Its id is that of the main table: the statements and their values differ from start to start.
-pub(super) fn question(stall: &Stall) -> Question {
+/// The question about a stall, if the policy asks it and `terms` do not answer it. Its id is that of the main table: the
+/// statements and their values differ from start to start.
+pub(super) fn open_question(stall: &Stall, terms: &Terms, policy: &Policy) -> Option<Question> {
     let table = stall.tables.first().map_or("", String::as_str);
     let id = hex::encode(&Sha256::digest(table)[..4]);
-    Question { id, statement: "COMMIT".to_owned(), conditions: vec![(LARGE_WRITE_SET.to_owned(), stall.to_string())] }
+    let is_given = terms.accepts(LARGE_WRITE_SET, &id);
+    let conditions = vec![(LARGE_WRITE_SET.to_owned(), stall.to_string())];
+    let must_ask = policy.confirm_large_write_set && !stall.is_past && !is_given;
+    must_ask.then(|| Question { id, statement: "COMMIT".to_owned(), conditions })
 }
 
 /// The size of a table or a view; `None` if the node has none of that name.

@@ -93,17 +93,9 @@ impl ToolSession {
         Some(session.sets())
     }
 
-    /// The SET statements that give a session with the settings of `before` those of this one.
-    pub(super) fn settings_after(&self, before: &Self) -> String {
-        let reset = before.settings.iter().filter(|(name, _)| self.settings.iter().all(|(own, _)| own != name));
-        let set = self.settings.iter().filter(|setting| !before.settings.contains(setting));
-        let reset = reset.map(|(name, _)| format!("SET {name} = DEFAULT; "));
-        reset.chain(set.map(|(name, value)| format!("SET {name} = {value}; "))).collect()
-    }
-
     /// A statement with the settings before it, for a new session.
     pub(super) fn script(&self, sql: &str) -> String {
-        self.settings_after(&Self::default()) + sql
+        String::from_iter(self.sets().iter().map(|set| format!("{set}; "))) + sql
     }
 
     /// The default database, or an empty string. It is the key under which a command's progress is recorded.

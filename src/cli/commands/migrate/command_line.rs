@@ -56,8 +56,7 @@ fn command_halves(words: &[String], passwords: &Passwords<'_>) -> (String, Strin
     let stays = |(word, before): &(&String, &str)| {
         !(*word == "--dry-run"
             || *word == "--forget" && !is_dry_run
-            || word.starts_with("--databases")
-            || *before == "--databases")
+            || ["--databases", "--format"].iter().any(|option| word.starts_with(option) || before == option))
     };
     let head: String =
         head.iter().zip(before).filter(stays).map(|(word, _)| format!(" {}", shell_word(word))).collect();
@@ -144,7 +143,7 @@ mod tests {
 
     #[test]
     fn an_answer_goes_before_the_command_and_the_dry_run_goes() {
-        let words = ["migrate", "--dry-run", "--", "tool", "--dry-run"].map(String::from);
+        let words = ["migrate", "--dry-run", "--format", "json", "--", "tool", "--dry-run"].map(String::from);
         assert_eq!(
             command_halves(&words, &Passwords { variables: &[], may_be: &|_| true }),
             ("schema migrate".to_owned(), " -- tool --dry-run".to_owned())

@@ -16,7 +16,7 @@ use crate::cli::gone_nodes::GoneNodes;
 use crate::cli::metrics::MetricsArg;
 use crate::cli::planning::{KeepArg, MethodArg};
 use crate::cli::terminal::consent::{Consent, Terminal};
-use crate::cli::terminal::output;
+use crate::cli::terminal::output::{self, Format};
 use crate::cli::terminal::run_view::RunView;
 use crate::cli::{Global, child};
 use crate::cluster::Connector;
@@ -40,7 +40,6 @@ const NO_CLIENT: &str = "No client has connected to the endpoint: the command ma
 /// own account. The command finds the address in MYSQL_HOST, MYSQL_TCP_PORT and, where it is set, DATABASE_URL; {host}, {port}
 /// and {url} in its arguments stand for it. No other run changes the cluster meanwhile. The exit code is the command's.
 #[derive(Debug, clap::Args)]
-#[command(arg = crate::cli::terminal::output::human_only_format_arg())]
 #[command(after_help = "Examples:
   schema migrate -- alembic upgrade head
   schema migrate --yes -- mariadb -h{host} -P{port} app -e 'ALTER TABLE t DROP COLUMN old'
@@ -62,6 +61,9 @@ pub(crate) struct Args {
     /// The databases that the dry run copies before the command starts. [default: all]
     #[arg(long, value_name = "NAME", value_delimiter = ',', requires = "dry_run")]
     databases: Vec<String>,
+    /// How to print the dry run. With `json`, the command's own output goes to standard error.
+    #[arg(long, value_enum, default_value_t)]
+    format: Format,
     /// Forget what unfinished commands have completed in the databases that the command uses, as after a restore.
     #[arg(long, requires = "command")]
     forget: bool,
@@ -90,6 +92,11 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
+    if args.format == Format::Json && !args.dry_run {
+        return Err(
+            Failure::usage("Only a dry run can be printed as JSON. Nothing was changed.").hint("Add `--dry-run`.")
+        );
+    }
     let metrics = args.metrics.start(global)?;
     let ended = crate::cli::block_on(migrate(args, global));
     let code = ended.as_ref().map_or_else(|failure| failure.code.number().into(), |code| *code);
@@ -265,6 +272,9 @@ fn start_command(args: &Args, endpoint: &Endpoint) -> Result<Option<Child>, Fail
     command.env("MYSQL_HOST", &place.host).env("MYSQL_TCP_PORT", &place.port);
     if std::env::var_os("DATABASE_URL").is_some() {
         command.env("DATABASE_URL", &place.url);
+    }
+    if args.format == Format::Json {
+        command.stdout(std::io::stderr());
     }
     let child = command
         .spawn()

@@ -1,0 +1,64 @@
+//! `schema migrate --dry-run`.
+
+mod json;
+mod page;
+
+use std::time::Instant;
+
+use futures_util::FutureExt;
+
+use super::{Args, open_endpoint, start_command};
+use crate::cli::child;
+use crate::cli::terminal::output::{self, Format};
+use crate::cluster::Connector;
+use crate::config::Settings;
+use crate::engine::Signals;
+use crate::engine::migrate::{Baseline, DryRun, Terms, choose_node};
+use crate::failure::{ExitCode, Failure};
+use crate::report::printable;
+
+/// Runs the command against a throwaway server, and prints what the real run would do. Exit 3 where it would be refused.
+pub(super) async fn run(
+    args: &Args,
+    terms: &Terms,
+    connector: &Connector,
+    settings: &Settings,
+    signals: &mut Signals,
+) -> Result<i32, Failure> {
+    let stopped = || Failure::refused("Stopped at your request. Nothing was changed.");
+    let node = choose_node(connector, None).await?;
+    let mut dry_run = DryRun::start(connector, settings, terms, &node, &args.databases).await?;
+    let baseline = Baseline::read(connector, settings, &node).await;
+    let mut endpoint = open_endpoint(args, node, settings, Some(dry_run.target())).await?;
+    dry_run.recall(&args.command_line().ok_or_else(stopped)?, &endpoint).await?;
+    let mut child = start_command(args, &endpoint)?.ok_or_else(stopped)?;
+    let code = loop {
+        tokio::select! {
+            biased;
+            Some(request) = endpoint.requests.recv() => dry_run.serve(request, &endpoint).await,
+            status = child.wait() => break child::exit_code(status)?,
+        }
+    };
+    let ended = Instant::now();
+    if signals.next().now_or_never().is_some() {
+        return Err(stopped());
+    }
+    // What a procedure has done, it has done on the throwaway server.
+    let mut seen = endpoint.seen();
+    seen.any_call = false;
+    if let Some(baseline) = baseline {
+        baseline.check(connector, &seen, &[]).await.map_or(Ok(()), Err)?;
+    }
+    if !seen.any_client {
+        return Err(Failure::unobservable(format!("{} The dry run has seen nothing.", super::NO_CLIENT)));
+    }
+    let forecast = dry_run.end(code, ended)?;
+    let next = (code == 0 && !forecast.has_refusal()).then(|| terms.next(forecast.questions(), &seen));
+    match args.format {
+        Format::Human => output::print_folded(&printable(&page::page(&forecast, next.as_deref())))?,
+        Format::Json => output::print_json(&json::json(&forecast, code, next.as_deref()))?,
+    }
+    let is_refused = forecast.has_refusal() || forecast.questions().chain(&forecast.doubts).next().is_some();
+    forecast.not_ready.map_or(Ok(()), Err)?;
+    Ok(if code == 0 && is_refused { ExitCode::Refused.number().into() } else { code })
+}
