@@ -1,5 +1,6 @@
 //! Migration frameworks with small histories of their own (the folders beside this file): through the endpoint, and as files
 //! through `schema apply`, with clients that write to the same table, each ends as it does on a single server.
+//! The dry run of each foresees what the real run does.
 //!
 //! With `SCHEMA_GOLDEN=write`, what each one sends is recorded in `fixtures/frameworks`.
 
@@ -19,6 +20,7 @@ use mysql_async::{Conn, Opts, OptsBuilder};
 use tempfile::NamedTempFile;
 use tokio::task::JoinHandle;
 
+use super::dry_run::Course;
 use super::{config, ran, through};
 use crate::pinned::{JS_FRAMEWORKS, NODE, PYTHON_FRAMEWORKS};
 use crate::support::{Ran, Test, Tier, database, measured, program, rows_or, shared, writes_golden_files};
@@ -160,7 +162,7 @@ impl Framework {
     }
 }
 
-async fn fill(sandbox: &Sandbox, database: &str) -> Result<(), Error> {
+pub(super) async fn fill(sandbox: &Sandbox, database: &str) -> Result<(), Error> {
     let rows = format!(
         "INSERT INTO customers (id, email) SELECT seq, CONCAT('c', seq) FROM seq_1_to_100; INSERT INTO orders (id, customer, note) \
          SELECT seq, 1 + seq % 100, REPEAT('x', 40) FROM seq_1_to_{}",
@@ -347,6 +349,18 @@ async fn difference(
     Ok(None)
 }
 
+/// What differs between the dry run of the later migrations and their real run. No client writes, so that both see one cluster.
+async fn unforeseen(sandbox: &Sandbox, framework: &Framework) -> Result<Option<String>, Error> {
+    let (name, config) = (framework.database("foreseen"), config(sandbox, "100ms"));
+    database(sandbox, &name).await;
+    ran(through(&config, &["--yes"], &framework.command(sandbox, &name, false))).expect_code(0);
+    fill(sandbox, &name).await?;
+    sandbox.nodes()[0].execute_in(&name, "ANALYZE TABLE customers, orders").await?;
+    let tool = framework.command(sandbox, &name, true);
+    let (foreseen, real) = (Course::foreseen(&config, &name, &tool), Course::run(sandbox, &config, &tool).await?);
+    Ok((foreseen != real).then(|| format!("the dry run has {foreseen:?}, and the real run {real:?}")))
+}
+
 /// The history without the tool.
 async fn alone(sandbox: &Sandbox, framework: &Framework) -> Result<Recorded, Error> {
     let name = framework.database("direct");
@@ -431,6 +445,11 @@ async fn end_as_without_the_endpoint(chosen: Vec<&'static Framework>) -> Result<
             wrong.push(format!("== {}: {difference}", framework.name));
         }
         eprintln!("    {}: {:.1} s", framework.name, started.elapsed().as_secs_f64());
+    }
+    for framework in chosen {
+        wrong.extend(
+            unforeseen(&sandbox, framework).await?.map(|difference| format!("== {}: {difference}", framework.name)),
+        );
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
     Ok(())

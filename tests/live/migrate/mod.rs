@@ -4,6 +4,7 @@
 mod applications;
 mod deploy;
 mod empty_tables;
+mod dry_run;
 mod frameworks;
 mod other_session;
 mod outside;
@@ -32,6 +33,7 @@ pub fn tests() -> Vec<Test> {
     tests.extend([frameworks::tests(), outside::tests(), questions::tests(), restart::tests()].into_iter().flatten());
     tests.extend(deploy::tests());
     tests.extend(empty_tables::tests());
+    tests.extend(dry_run::tests());
     tests.extend(other_session::tests());
     tests.extend(stalls::tests());
     tests.extend(sources::tests());
