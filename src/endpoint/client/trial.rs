@@ -12,15 +12,17 @@ use crate::endpoint::classify::Intent;
 use crate::endpoint::dry_run::{Throwaway, Trial, TriedWrite};
 use crate::endpoint::replay::{EarlyCommit, Target};
 use crate::endpoint::response::Kind;
-use crate::endpoint::transaction::Handling;
+use crate::endpoint::transaction::{End, Handling};
 use crate::endpoint::{Request, digest};
 
 impl Client {
     /// Runs a statement that may change rows on the throwaway server.
     pub(super) async fn try_row_change(&mut self, sent: Sent<'_>, server: &Throwaway) -> io::Result<Reply> {
         let change = self.weigh(sent.shape.clone(), sent.home, sent.command.len()).await?;
-        let may_be_chunked =
-            matches!(sent.asked, Intent::Bulk(_)) && self.handling(sent.is_utf8, u64::MAX).await == Handling::Chunk;
+        let answer = self.announce_row_change(sent.text, sent.asked, sent.home).await?;
+        let may_be_chunked = answer.is_none_or(|answer| answer.handed_back.is_none())
+            && matches!(sent.asked, Intent::Bulk(_))
+            && self.handling(sent.is_utf8, u64::MAX).await == Handling::Chunk;
         let mut write = self.about_to_try(sent.text, sent.home).await?;
         (write.may_be_chunked, write.is_by_key) = (may_be_chunked, change.shape.at_most(&change.size) == Some(1));
         let reads_other_rows = crate::dml::change(sent.text, self.dialect).is_some_and(|it| it.named.len() > 1);
@@ -74,6 +76,7 @@ impl Client {
     /// Leaves the session as chunks would: the rows are committed, and the transaction has done nothing else.
     async fn commit_early(&mut self, text: &str, database: &str) -> io::Result<()> {
         self.backend.lock().await.commit().await?;
+        self.announce_end(End::Committed).await;
         let early_commits = std::mem::take(&mut self.transaction).early_commits;
         let digest = digest(text, self.dialect, &[]);
         let target = Target::of(text, self.dialect, database).unwrap_or_default();

@@ -42,9 +42,6 @@ pub(super) async fn sent_statement(statement: Announced) -> Sent {
     }
 }
 
-pub(super) const WHY_NO_CHUNKS: &str =
-    "It cannot run in chunks: clients could write between them, and it would lose their writes.";
-
 impl Migration<'_> {
     /// Answers the endpoint. Returns `Some` if a refusal made a service release the lease.
     pub(super) async fn hear(
@@ -90,7 +87,7 @@ impl Migration<'_> {
         let care = self.examine(sent, dialect).await?;
         let id = statement_id(database.as_deref().unwrap_or_default(), &sql, dialect);
         self.ask_about((&sql, database.as_deref()), &id, &care, endpoint, sink, signals).await?;
-        let reply = if care.forbids_chunks() { Reply::hand_back(WHY_NO_CHUNKS.to_owned()) } else { Reply::done() };
+        let reply = care.reply();
         self.note_care(care, dialect).await;
         Ok(reply)
     }

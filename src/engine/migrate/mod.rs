@@ -363,7 +363,7 @@ impl<'a> Migration<'a> {
 
     /// Tells the endpoint which statements earlier commands have completed, so that it can skip them.
     pub async fn recall(&mut self, endpoint: &Endpoint) -> Result<(), Failure> {
-        self.sources.begin(&endpoint.node().name, None);
+        self.sources.begin(&endpoint.node().name);
         if self.terms.forgets {
             return Ok(());
         }
@@ -372,12 +372,9 @@ impl<'a> Migration<'a> {
         endpoint.replay().load(history.memories);
         endpoint.replay().stranded = history.stranded;
         if history.ledger.is_some() {
-            self.sources.begin(&endpoint.node().name, history.ledger);
             self.load_fingerprints().await?;
         }
-        if !history.changed.is_empty() {
-            self.sources.forbid_replays();
-        }
+        self.sources.inherit(history.ledger, !history.changed.is_empty());
         (self.earlier, self.changed) = (history.plans, history.changed);
         self.record_changed().await;
         Ok(())

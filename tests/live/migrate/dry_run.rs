@@ -17,6 +17,7 @@ pub fn tests() -> Vec<Test> {
     let mut tests = vec![
         test!(Quick, a_size_goes_through_renames_and_fills),
         test!(Quick, what_runs_alone_is_planned_alone),
+        test!(Quick, the_care_for_a_source_is_foreseen),
         test!(Full, a_transaction_and_a_loop_have_their_real_size),
         test!(Full, what_only_the_sample_lacks_refuses_nothing),
     ];
@@ -208,6 +209,20 @@ async fn what_runs_alone_is_planned_alone() -> Result<(), Error> {
     }
     let forecast = both_ways(&sandbox, "50ms", "dry_alone", sql).await?;
     assert_eq!(entry(&forecast, "DROP FOREIGN KEY").unwrap()["methods"], json!(["TOI"]));
+    Ok(())
+}
+
+async fn the_care_for_a_source_is_foreseen() -> Result<(), Error> {
+    let sandbox = shared().await;
+    tables(&sandbox, "dry_source").await?;
+    let sql = "ALTER TABLE t ADD w INT, ADD m INT; UPDATE t SET w = v * 2; ALTER TABLE t DROP v;
+        UPDATE t JOIN p ON p.id = t.p SET t.m = p.n; ALTER TABLE p DROP n; CREATE TABLE e (id INT PRIMARY KEY); DROP TABLE e";
+    let forecast = both_ways(&sandbox, "100ms", "dry_source", sql).await?;
+    for (statement, note) in [("DROP v", "The fill is first replayed"), ("DROP n", "only if no client has written `n`")]
+    {
+        assert!(entry(&forecast, statement).unwrap()["notes"].to_string().contains(note), "{forecast:#}");
+    }
+    assert!(entry(&forecast, "DROP TABLE e").unwrap()["question"].is_null(), "{forecast:#}");
     Ok(())
 }
 

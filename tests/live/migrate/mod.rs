@@ -3,8 +3,8 @@
 
 mod applications;
 mod deploy;
-mod empty_tables;
 mod dry_run;
+mod empty_tables;
 mod frameworks;
 mod other_session;
 mod outside;

@@ -9,14 +9,16 @@ use crate::cluster::Connector;
 use crate::config::Settings;
 use crate::ddl::Lost;
 use crate::endpoint::Change;
+use crate::engine::migrate::empty_tables::strike_losses_of_empty_tables;
 use crate::engine::migrate::question::{Question, Terms, statement_id};
 use crate::engine::migrate::shortcut::plan_of_shortcut;
+use crate::engine::migrate::sources::Care;
 use crate::engine::migrate::statement_plan::{plan_alone, request_for, warnings_of};
 use crate::engine::migrate::tool_session::ToolSession;
 use crate::engine::planner::{self, Carried, Planned, Request, StandIn};
 use crate::failure::Failure;
-use crate::plan::{Method, NewTables, Plan, PlannedStatement, TINY_ROWS};
-use crate::sql::Dialect;
+use crate::plan::{LateWatch, Method, NewTables, Plan, PlannedStatement, TINY_ROWS};
+use crate::sql::{Dialect, TableName};
 
 /// The warnings after which statements of the running application fail.
 const BREAKING_WARNINGS: [&str; 3] = ["lint:not-null-without-default", "lint:rename-column", "lint:rename-table"];
@@ -47,6 +49,7 @@ impl<'a> Foresight<'a> {
         session: &ToolSession,
         (sql, dialect): (&str, Dialect),
         changed_rows: Option<u64>,
+        watches: &[LateWatch],
     ) -> Result<Planned, Failure> {
         let stand_in = self.tables.concerns_changes(sql, dialect, session.default_database()).then(|| StandIn {
             connector: self.throwaway.clone(),
@@ -54,7 +57,7 @@ impl<'a> Foresight<'a> {
             unchanged: self.tables.unchanged(),
             changed_rows,
         });
-        let request = Request { stand_in, ..request_for(session, sql) };
+        let request = Request { stand_in, late_watches: watches.to_vec(), ..request_for(session, sql) };
         let id = statement_id(session.default_database(), sql, dialect);
         plan_alone(self.connector, self.settings, &self.terms, &mut self.carried, &id, request).await
     }
@@ -64,11 +67,12 @@ impl<'a> Foresight<'a> {
         &mut self,
         change: &Change,
         session: &ToolSession,
+        care: &Care,
     ) -> Result<(Step, Plan), Failure> {
-        let (sql, mut step) = (change.sql.as_str(), Step::of(&change.sql));
-        let plan = match self.plan_of_shortcut(change, session) {
+        let (sql, mut step) = (change.sql.as_str(), Step { notes: care.notes.clone(), ..Step::of(&change.sql) });
+        let plan = match self.plan_of_shortcut(change, session).filter(|_| care.needs_nothing()) {
             Some(plan) => plan,
-            None => self.plan_with_answers(session, (sql, change.dialect), &mut step).await?,
+            None => self.plan_with_answers(session, (sql, change.dialect), care, &mut step).await?,
         };
         let statements = Vec::from_iter(plan.statements.iter().filter(|statement| !statement.idle));
         step.methods.extend(statements.iter().map(|statement| statement.method()));
@@ -95,13 +99,21 @@ impl<'a> Foresight<'a> {
         &mut self,
         session: &ToolSession,
         (sql, dialect): (&str, Dialect),
+        care: &Care,
         step: &mut Step,
     ) -> Result<Plan, Failure> {
         let id = statement_id(session.default_database(), sql, dialect);
         loop {
-            let Planned { plan, findings, profile } = self.plan(session, (sql, dialect), None).await?;
+            let Planned { plan, findings, profile } = self.plan(session, (sql, dialect), None, &care.watches).await?;
             let plan = plan.into_shown();
-            match Question::of(&id, sql, &plan, self.settings, None) {
+            let mut shown = plan.clone();
+            // A sample may have lost all its rows while the real table keeps some.
+            let is_filled =
+                |name: &TableName| self.tables.get(name).is_some_and(|it| it.is_sample() || it.may_lack_values);
+            strike_losses_of_empty_tables(&self.throwaway, &mut shown, is_filled).await;
+            let mut question = Question::of(&id, sql, &shown, self.settings, None);
+            question.iter_mut().for_each(|question| self.terms.add_conditions(question, care));
+            match question {
                 Some(question) if question.conditions.is_empty() => {
                     step.warnings = warnings_of(&plan, &findings);
                     self.not_ready = self.not_ready.take().or_else(|| planner::failure(&findings));

@@ -18,18 +18,22 @@ use key_gaps::{Key, KeyGaps, read_keys};
 use row_changes::RowChanges;
 use throwaway::ThrowawayServer;
 
+use super::care::{sent_schema_change, sent_statement};
 use super::change::read_session_and_commit;
 use super::doubt;
 use super::history::{CommandLine, History};
-use super::question::{Question, Terms};
+use super::question::{Question, Terms, statement_id};
 use super::resent::Resent;
+use super::sources::Sources;
 use super::stall::size_of;
 use super::tool_session::{ToolSession, broken_session_failure};
 use crate::cluster::{Connector, Session};
 use crate::config::{Node, Settings};
 use crate::ddl::ast::Kind;
 use crate::endpoint::replay::{Answer, Verdict};
-use crate::endpoint::{Change, Endpoint, Repetition, Reply, Request, Throwaway, Trial, Weighing};
+use crate::endpoint::{
+    Announced, Announcement, Change, Committed, Endpoint, Repetition, Reply, Request, Throwaway, Trial, Weighing,
+};
 use crate::failure::Failure;
 use crate::plan::Plan;
 use crate::plan::facts::TableName;
@@ -41,6 +45,7 @@ pub struct DryRun<'a> {
     timeline: Timeline,
     row_changes: RowChanges,
     key_gaps: KeyGaps,
+    sources: Sources<'a>,
     /// The session of the last schema change. Reading that of a row change would replace its warnings and its row count.
     session: ToolSession,
     failure: Option<Failure>,
@@ -67,6 +72,7 @@ impl<'a> DryRun<'a> {
             timeline: Timeline::new(),
             row_changes: RowChanges::default(),
             key_gaps: KeyGaps::default(),
+            sources: Sources::new(connector, true),
             session: ToolSession::default(),
             failure: None,
         })
@@ -78,12 +84,13 @@ impl<'a> DryRun<'a> {
     }
 
     /// Tells the endpoint which statements earlier attempts at the migration have completed, so that it can skip them.
-    pub async fn recall(&self, command_line: &CommandLine, endpoint: &Endpoint) -> Result<(), Failure> {
+    pub async fn recall(&mut self, command_line: &CommandLine, endpoint: &Endpoint) -> Result<(), Failure> {
         let Foresight { connector, settings, ref terms, .. } = self.foresight;
         if !terms.forgets {
             let history = History::read(connector, settings, command_line, "").await?;
             endpoint.replay().load(history.memories);
             endpoint.replay().stranded = history.stranded;
+            self.sources.inherit(history.ledger, !history.changed.is_empty());
         }
         Ok(())
     }
@@ -106,15 +113,18 @@ impl<'a> DryRun<'a> {
             Request::Weigh(Weighing::Size(table, client)) => {
                 let _ = client.send(size_of(&self.foresight.throwaway, &self.server.node(), &table).await);
             }
-            Request::Announce(..)
-            | Request::Commits(..)
+            Request::Announce(announcement, turn) => {
+                let client = turn.begin();
+                served = self.hear(announcement).await.map(|reply| drop(client.map(|client| client.send(reply))));
+            }
+            Request::Wrote(writes, _client) => self.sources.note_writes(&writes),
+            Request::Commits(..)
             | Request::Failed(..)
             | Request::Inspect(_)
             | Request::Lock(..)
             | Request::Settled(..)
             | Request::Stranded(..)
-            | Request::Weigh(_)
-            | Request::Wrote(..) => {}
+            | Request::Weigh(_) => {}
         }
         self.failure = self.failure.take().or(served.err());
     }
@@ -138,6 +148,30 @@ impl<'a> DryRun<'a> {
         }
     }
 
+    async fn hear(&mut self, announcement: Announcement) -> Result<Reply, Failure> {
+        match announcement {
+            Announcement::Statement(statement) => return self.before_statement(statement).await,
+            Announcement::Commit(digests) => self.sources.before_commit(&digests).await,
+            Announcement::Committed(statements) => self.sources.committed(&statements).await,
+            Announcement::Unreadable => self.sources.forbid_replays(),
+        }
+        Ok(Reply::done())
+    }
+
+    /// Finds the care for a query or a row change. Its step gets that once the statement has run on the samples.
+    async fn before_statement(&mut self, statement: Announced) -> Result<Reply, Failure> {
+        let (dialect, sent) = (statement.dialect, sent_statement(statement).await);
+        let id = statement_id(sent.database.as_deref().unwrap_or_default(), &sent.sql, dialect);
+        let sql = sent.sql.clone();
+        let care = Box::pin(self.sources.examine(sent, dialect)).await?;
+        let question = self.foresight.terms.question_on(&id, &sql, &care);
+        self.foresight.terms.accepted.extend(question.answers());
+        self.row_changes.expect(question, care.notes.clone());
+        let reply = care.reply();
+        Box::pin(self.sources.note(care, dialect)).await;
+        Ok(reply)
+    }
+
     /// Decides by `--accept` whether a repeated statement is rerun. Without an answer it is skipped, and the question is reported.
     fn decide_skip_or_rerun(&mut self, repetition: &Repetition, endpoint: &Endpoint) -> Answer {
         let answer = self.given_answer(doubt::question(repetition, endpoint)).unwrap_or(Answer::PassOver);
@@ -159,6 +193,8 @@ impl<'a> DryRun<'a> {
             Err(refused) => return Ok(refused),
         };
         self.row_changes.flush(&mut self.foresight, &mut self.timeline);
+        self.sources.note_writes(&change.writes);
+        self.sources.committed(&change.commits).await;
         let resent = Resent::of(session.default_database(), &change.sql, change.dialect, endpoint);
         let pass_over = || {
             resent.note_skipped();
@@ -167,7 +203,9 @@ impl<'a> DryRun<'a> {
         if let Verdict::Done(_) = resent.verdict {
             return pass_over();
         }
-        let (mut step, plan) = self.foresight.schema_change(change, &session).await?;
+        let sent = sent_schema_change(change, &session);
+        let care = Box::pin(self.sources.examine(sent.clone(), change.dialect)).await?;
+        let (mut step, plan) = self.foresight.schema_change(change, &session, &care).await?;
         let keys_before = self.keys_of(&plan).await;
         let began = Instant::now();
         let reply = self.run_on_samples(change, &plan, &mut step).await?;
@@ -180,6 +218,8 @@ impl<'a> DryRun<'a> {
         if in_doubt.is_some_and(|repetition| self.decide_skip_or_rerun(&repetition, endpoint) == Answer::PassOver) {
             return pass_over();
         }
+        Box::pin(self.sources.note(care, change.dialect)).await;
+        self.sources.committed(&[Committed { digest: sent.digest, is_sure: true }]).await;
         resent.note_run(plan.passes.is_empty() && step.refusal.is_none());
         let at = self.timeline.push(step, began, took);
         if let Some(((origin, before), (_, after))) = keys_before.zip(self.keys_of(&plan).await) {
@@ -197,7 +237,7 @@ impl<'a> DryRun<'a> {
         let again = self.server.target().retry(&mut backend, &change.sql, &reply, may_lack_values).await;
         let Some((reply, error)) = again.map_err(broken_session_failure)? else { return Ok(reply) };
         // A missing parent is to be expected in a sample, and the plan has a check of its own for that.
-        if may_lack_values && step.notes.is_empty() {
+        if may_lack_values && plan.statements.iter().all(|statement| statement.late_checks.is_empty()) {
             step.note_error_on_sample(&error);
         }
         Ok(reply)

@@ -11,6 +11,7 @@ use super::row_size::RowStatement;
 use super::tables::{Tables, names_in};
 use crate::config::Node;
 use crate::endpoint::{TriedWrite, WriteSet};
+use crate::engine::migrate::question::Question;
 use crate::engine::migrate::row_change::why_not_chunked;
 use crate::engine::migrate::stall;
 use crate::engine::migrate::statement_plan::warnings_of;
@@ -65,11 +66,17 @@ pub(super) struct RowChanges {
     /// By number: whether a transaction has committed, or may still do so.
     committed: Vec<bool>,
     last_write: Option<Instant>,
+    /// The question and the notes with which the next row change is kept from losing the writes of clients.
+    care: Option<(Question, Vec<String>)>,
 }
 
 impl RowChanges {
     pub(super) fn note_read(&mut self, tables: Vec<String>) {
         self.read.extend(tables);
+    }
+
+    pub(super) fn expect(&mut self, question: Question, notes: Vec<String>) {
+        self.care = Some((question, notes));
     }
 
     pub(super) fn end_transaction(&mut self, session: u32, is_committed: bool) {
@@ -117,6 +124,12 @@ impl RowChanges {
             None => self.series.push(Series { shape: (!stands_alone).then_some(shape), ..new }),
         }
         self.series[at].carried += carried;
+        if let Some((question, notes)) = self.care.take() {
+            let step = &mut self.series[at].step;
+            step.ask(question);
+            step.notes.extend(notes);
+            step.notes.dedup();
+        }
         let part = self.series[at].parts.entry(transaction).or_default();
         *part = part.and(Part { statements: 1, rows, sent_bytes: write.sql.len() as u64 });
         self.last_write = Some(Instant::now());
@@ -230,7 +243,7 @@ impl Series {
         if !(is_too_large || self.is_deletion && !write.holds_table_locks) {
             return;
         }
-        match foresight.plan(session, (&write.sql, write.dialect), self.size.rows()).await {
+        match foresight.plan(session, (&write.sql, write.dialect), self.size.rows(), &[]).await {
             Ok(planned) => self.follow_plan(planned, is_too_large, write.expects_rollback),
             Err(failure) => self.step.notes.push(format!("It could not be planned. {}", failure.message)),
         }
@@ -325,6 +338,7 @@ impl Series {
             || self.is_chunked()
             || self.is_deletion
             || self.step.is_large_write_set
+            || self.step.question.is_some()
             || !self.step.notes.is_empty()
     }
 }

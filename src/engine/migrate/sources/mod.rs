@@ -23,7 +23,7 @@ use probe::Probe;
 
 use crate::cluster::{ClusterError, Connector};
 use crate::ddl::ast::{Body, Kind};
-use crate::endpoint::{Committed, Write};
+use crate::endpoint::{Committed, Reply, Write};
 use crate::engine::apply::context::fingerprints::Fingerprints;
 use crate::engine::apply::watch::checksums;
 use crate::migration::is_framework_table;
@@ -70,9 +70,12 @@ pub(super) struct Care {
 }
 
 impl Care {
-    /// Whether a row change must run as one transaction. Clients could write between its chunks, and lose that.
-    pub(super) fn forbids_chunks(&self) -> bool {
-        !self.notes.is_empty() || !self.conditions.is_empty() || self.concerns.overwrites.is_some()
+    /// Tells the endpoint whether a row change must run as one transaction.
+    pub(super) fn reply(&self) -> Reply {
+        const WHY_WHOLE: &str =
+            "It cannot run in chunks: clients could write between them, and it would lose their writes.";
+        let is_harmless = self.notes.is_empty() && self.conditions.is_empty() && self.concerns.overwrites.is_none();
+        if is_harmless { Reply::done() } else { Reply::hand_back(WHY_WHOLE.to_owned()) }
     }
 
     /// Whether a write that comes after this look can stop the statement's run, and is worth a second look.
@@ -97,11 +100,19 @@ impl<'a> Sources<'a> {
         Self { probe, ledger, programs, are_programs_current: false, uncommitted, fingerprints }
     }
 
-    /// Begins a start of the tool, whose sessions are with this node. `earlier` is the ledger of an unfinished start.
-    pub(super) fn begin(&mut self, tools_node: &str, earlier: Option<Ledger>) {
+    /// Begins a start of the tool, whose sessions are with this node.
+    pub(super) fn begin(&mut self, tools_node: &str) {
         tools_node.clone_into(&mut self.probe.tools_node);
-        (self.ledger, self.are_programs_current) = (earlier.unwrap_or_default(), false);
+        (self.ledger, self.are_programs_current) = (Ledger::default(), false);
         self.uncommitted.clear();
+    }
+
+    /// Goes on with the ledger of an unfinished start. No fill of it is replayed if somebody has changed the definitions since.
+    pub(super) fn inherit(&mut self, earlier: Option<Ledger>, has_schema_changed: bool) {
+        self.ledger = earlier.unwrap_or_default();
+        if has_schema_changed {
+            self.forbid_replays();
+        }
     }
 
     /// A run of `migrate` has ended. A service's migration may go on in its next one, whose entries begin anew.
