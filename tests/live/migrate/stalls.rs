@@ -170,8 +170,14 @@ async fn what_makes_no_large_write_set_is_not_announced() -> Result<(), Error> {
     // The server counts each statement of the session, those of the endpoint too.
     let mut tool = deploy.session(&[]).await;
     let asked = "SELECT variable_value FROM information_schema.session_status WHERE variable_name = 'questions'";
+    let round = ["UPDATE t SET v = 1 WHERE id = 1", "DELETE FROM t WHERE id = 2"];
+    // The first rounds of a loop are looked at, for the protection of sources.
+    for _ in 0..12 {
+        tool.query_drop(asked).await.unwrap();
+        send(&mut tool, &round).await;
+    }
     let before: u32 = tool.query_first(asked).await.unwrap().unwrap();
-    send(&mut tool, &["UPDATE t SET v = 1 WHERE id = 1", "DELETE FROM t WHERE id = 2"]).await;
+    send(&mut tool, &round).await;
     assert_eq!(tool.query_first(asked).await.unwrap(), Some(before + 3));
     let said = deploy.exit(0).expect_code(0).stderr;
     assert!(!said.contains("write set") && !said.contains("chunks"), "{said}");
