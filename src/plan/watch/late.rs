@@ -3,7 +3,6 @@
 //! The triggers then see only what clients write from there on. What was noted when the source was read stands in for them
 //! until then: see [`Earlier`].
 
-use super::new_column::non_default_condition;
 use super::replay::changed_condition;
 use super::wanted::{Purpose, Remover, WantedWatch, Writes};
 use crate::ddl::model::{Column, same_name};
@@ -26,7 +25,7 @@ pub struct LateWatch {
 impl LateWatch {
     pub(in crate::plan) fn of_fill(wanted: WantedWatch, fill: EarlierFill, analysis: &Analysis) -> Self {
         let columns = changed_columns(analysis).map(|column| column.name.clone()).collect();
-        Self { wanted, earlier: Earlier::Fill(fill), columns }
+        Self { wanted: wanted.for_brief_fence(), earlier: Earlier::Fill(fill), columns }
     }
 
     /// The fence on columns of one table, behind which `query` must still give their `checksums`.
@@ -39,11 +38,9 @@ impl LateWatch {
         let first = sources.first()?;
         let names = Vec::from_iter(sources.iter().map(|source| source.column.name.clone()));
         let held = first.key.iter().map(|column| &column.name).chain(&names);
-        let insert = sources.iter().map(|source| non_default_condition(&source.column));
-        let insert = Some(Vec::from_iter(insert).join(" OR "));
         let (columns, fenced) = match is_whole_table {
             true => (Vec::new(), Writes::all()),
-            false => (names.clone(), Writes { insert, update: Some(changed_condition(held)), delete: None }),
+            false => (names.clone(), Writes { update: Some(changed_condition(held)), delete: None, ..Writes::all() }),
         };
         let purpose = Purpose::Source {
             what: first.table.to_string(),

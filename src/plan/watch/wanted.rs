@@ -110,6 +110,25 @@ impl WantedWatch {
         }
     }
 
+    /// Whether the fence on a source that a schema change removes lets those INSERTs pass that leave the source at its default.
+    pub(in crate::plan) fn lets_defaults_pass(&self) -> bool {
+        matches!(self.purpose, Purpose::Source { by: Remover::SchemaChange, .. })
+            && self.fenced.insert.is_some()
+            && self.fenced.insert != Writes::all().insert
+    }
+
+    /// The watch for a fence that is brief. No trigger can tell an INSERT that leaves the source out from one that stores the
+    /// source's default there, and the row of the second needs the backfill. So only a long fence lets either pass.
+    pub(in crate::plan) fn for_brief_fence(mut self) -> Self {
+        if self.lets_defaults_pass() {
+            self.fenced.insert = Writes::all().insert;
+            if let Purpose::Source { comparable: Ok(source), .. } = &mut self.purpose {
+                source.rejects_insert = self.fenced.insert.clone().unwrap_or_default();
+            }
+        }
+        self
+    }
+
     pub(crate) fn replays(&self) -> bool {
         self.replay.is_some()
     }

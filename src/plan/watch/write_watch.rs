@@ -48,6 +48,7 @@ pub(crate) fn attach_watches(analyses: &[Analysis], planned: &mut [PlannedStatem
     let replayed = Vec::from_iter(replays.flat_map(|it| &it.statements));
     for (number, (analysis, wanted)) in all.enumerate() {
         let Some(within) = planned.get_mut(wanted.from - 1..wanted.until) else { continue };
+        let wanted = if wanted.replays() || is_brief(within) { &wanted.clone().for_brief_fence() } else { wanted };
         // A stopped run blocks no writes, so each fence records them. But the replay of a statement has its own records of changed
         // keys, and the row check before NOT NULL finds a NULL.
         let records = match wanted.purpose {
@@ -356,13 +357,22 @@ impl WantedWatch {
         let Self { table, from, until, .. } = self;
         let (writes, why) = match &self.purpose {
             Purpose::Source { what, .. } => {
-                let deletes = if self.fenced.delete.is_some() { " deletes of its rows," } else { "" };
+                let rows = match (self.fenced.insert == Writes::all().insert, self.fenced.delete.is_some()) {
+                    (true, true) => " inserts and deletes of rows,",
+                    (true, false) => " inserts,",
+                    (false, true) => " deletes of its rows,",
+                    (false, false) => "",
+                };
                 let others = match &self.replay {
                     _ if self.fenced == Writes::all() => String::new(),
-                    Some(_) => format!(",{deletes} and changes of the columns of {table} that the backfill uses,"),
-                    None => format!(",{deletes} and changes of that table's primary key,"),
+                    Some(_) => format!(",{rows} and changes of the columns of {table} that the backfill uses,"),
+                    None => format!(",{rows} and changes of that table's primary key,"),
                 };
-                (format!("writes to {what}{others}"), "They would be lost with it.".to_owned())
+                let passing = match self.lets_defaults_pass() {
+                    true => " An INSERT that leaves it at its default passes, and may not get the backfill's values.",
+                    false => "",
+                };
+                (format!("writes to {what}{others}"), format!("They would be lost with it.{passing}"))
             }
             Purpose::Target { what, .. } => (format!("writes to {table}"), format!("{what} is not filled yet.")),
             Purpose::NotNull { column } => (

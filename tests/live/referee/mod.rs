@@ -87,7 +87,9 @@ fn of_file(file: PathBuf, loud: bool) -> Test {
         }
         // A case that is named on the command line may be a generated one, which does not know its methods.
         let methods = if verdict.methods.is_empty() { vec!["none"] } else { Vec::from_iter(verdict.methods) };
-        if expected == Outcome::Run && !loud && case.words("methods used") != methods {
+        // In a followed one a race can decide them too.
+        let is_open = loud || case.get("follow").is_some() && case.get("methods used").is_none();
+        if expected == Outcome::Run && !is_open && case.words("methods used") != methods {
             return Err(format!("The case states other methods: {line}"));
         }
         if case.get("expect") == Some("foreseen failure") && verdict.code != Some(3) {

@@ -33,6 +33,8 @@ pub enum Row {
     Between,
     /// A new one after all loaded rows.
     Beyond,
+    /// The same, with 1 in `src`.
+    BeyondWithOne,
 }
 
 impl Row {
@@ -45,6 +47,7 @@ impl Row {
             Self::Neighbour => scattered(2),
             Self::Between => scattered(1),
             Self::Beyond => "(10000 + {n})".into(),
+            Self::BeyondWithOne => "((20 + {n}) * 500 + 1)".into(),
         }
     }
 }
@@ -67,6 +70,12 @@ pub const CLIENTS: &[Client] = &[
     NONE,
     Client { name: "updates", statements: &[(UPDATE, Row::Loaded)], ..NONE },
     Client { name: "inserts", statements: &[(INSERT, Row::Between), (INSERT, Row::Beyond)], ..NONE },
+    Client {
+        name: "inserts-defaults",
+        statements: &[(INSERT, Row::BeyondWithOne)],
+        table: Trait { then: "ALTER TABLE t ALTER src SET DEFAULT 1", ..PLAIN },
+        ..NONE
+    },
     Client { name: "upserts", statements: &[(UPSERT, Row::Loaded), (UPSERT, Row::Between)], ..NONE },
     Client { name: "replaces", statements: &[(REPLACE, Row::Loaded), (REPLACE, Row::Between)], ..NONE },
     Client { name: "deletes", statements: &[(DELETE, Row::Neighbour)], ..NONE },

@@ -33,6 +33,14 @@ pub const LIMITS: &[Limit] = &[
         applies: |it| it.client.manner == Manner::Cascades && it.shape.kind == Kind::Move,
         excuses: Excuse::Row(|evidence, row| evidence.plan_gives("backfill-unchecked") && evidence.lists("fills", row)),
     },
+    // "Such a fence lets an INSERT pass that leaves the source at its default. That row may not get the backfill's values."
+    Limit {
+        name: "default-passes-long-fence",
+        applies: |it| it.client.name == "inserts-defaults" && it.shape.kind == Kind::Move,
+        excuses: Excuse::Row(|evidence, row| {
+            evidence.plans.contains("at its default passes") && row.is_in(&written_by_backfill(evidence.case))
+        }),
+    },
     // "Changes rows in chunks, and the primary key is a single number: the row may be skipped, or changed twice."
     // Where a source goes, its watch holds the keys.
     Limit {
