@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use super::definition_fills::fill_by_definition;
 use super::footprint::{RowFootprint, StoredPrograms};
 use super::implied::{Assignments, implied_changes};
 use super::removals::{Removed, Renames, removed_by};
@@ -328,6 +329,7 @@ impl RowHistory {
             self.unfilled.forget(table, Some(column));
         }
         self.note_added(index, tree, applied, home);
+        self.changes.extend(fill_by_definition(index, applied, (home, dialect), after));
         self.renames.follow(index, tree, applied, home);
         self.programs.follow(tree, text, home, dialect);
         watches
@@ -668,6 +670,22 @@ mod tests {
         let through_virtual =
             "ALTER TABLE t ADD v TEXT AS (UPPER(old)); UPDATE t SET name = v; ALTER TABLE t DROP v, DROP old";
         assert_eq!(watched(through_virtual), "fence t 3-4");
+    }
+
+    #[test]
+    fn a_definition_that_fills_a_column_reads_its_source() {
+        const STORED: &str = "ALTER TABLE t ADD c INT AS (n * 2) STORED";
+        const DEFAULT: &str = "ALTER TABLE t ADD c INT DEFAULT (n * 2); ALTER TABLE t ALTER c DROP DEFAULT";
+        for (sql, expected) in [
+            (format!("{STORED}; ALTER TABLE t MODIFY c INT; ALTER TABLE t DROP n"), "fence t 3-4"),
+            (format!("{STORED}; ALTER TABLE t MODIFY c INT, DROP n"), ""),
+            (format!("{STORED}; ALTER TABLE t DROP c; ALTER TABLE t DROP n"), ""),
+            (format!("{DEFAULT}; ALTER TABLE t DROP n"), "fence t 2-4"),
+            (format!("{DEFAULT}; ALTER TABLE t DROP old"), ""),
+            (format!("{DEFAULT}; DROP TABLE t"), ""),
+        ] {
+            assert_eq!(watched(&sql), expected, "{sql}");
+        }
     }
 
     #[test]

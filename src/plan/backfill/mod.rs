@@ -28,6 +28,7 @@
 //! that, the migration is refused (`copied-meanwhile`).
 
 mod cascading_parents;
+mod definition_fills;
 mod deletion;
 pub(super) mod footprint;
 mod history;

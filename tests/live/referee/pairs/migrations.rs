@@ -70,6 +70,11 @@ pub const SHAPES: &[Shape] = &[
         ..TO_CENTS
     },
     Shape {
+        name: "fill-by-default",
+        sql: "ALTER TABLE t ADD cents BIGINT DEFAULT (src * 100); ALTER TABLE t ALTER cents SET DEFAULT NULL; <drop>",
+        ..TO_CENTS
+    },
+    Shape {
         name: "padded-default",
         sql: "ALTER TABLE t ADD token BINARY(16) NOT NULL DEFAULT ''; UPDATE t SET token = UNHEX(MD5(src))<where>; <drop>",
         fills: "t.token",
