@@ -3,6 +3,8 @@
 //! SHOW CREATE is the one text that holds every option that matters, so it is what is compared. One round trip asks for
 //! many objects at once, on one connection to each node: a second one only costs the server more.
 
+use std::collections::BTreeMap;
+
 use futures_util::future::BoxFuture;
 use futures_util::future::LocalBoxFuture;
 
@@ -139,12 +141,12 @@ async fn list(
     Ok(objects)
 }
 
-/// Lists the triggers, each with its place among those of the same event. Their bodies are asked for later, like those of the other objects: a column of any length in
+/// Lists the triggers in the order in which they fire. Their bodies are asked for later, like those of the other objects: a column of any length in
 /// information_schema makes the server write a temporary table to disk.
 fn triggers_query(scope: &Scope) -> String {
-    let mut sql =
-        "SELECT trigger_schema, trigger_name, event_object_table, action_order FROM information_schema.triggers"
-            .to_owned();
+    let mut sql = "SELECT trigger_schema, trigger_name, event_object_table, action_timing, event_manipulation FROM \
+                   information_schema.triggers"
+        .to_owned();
     // A condition on the table keeps the server from looking at every table of the database.
     let tables: Vec<String> = scope
         .tables
@@ -162,19 +164,21 @@ fn triggers_query(scope: &Scope) -> String {
     } else {
         sql.push_str(&format!(" WHERE {}", tables.join(" OR ")));
     }
-    sql
+    sql + " ORDER BY action_order"
 }
 
 async fn triggers(session: &mut Session, scope: &Scope) -> Result<Vec<(Object, String)>, ClusterError> {
-    let mut triggers = Vec::new();
+    let (mut triggers, mut places) = (Vec::new(), BTreeMap::<[String; 4], u32>::new());
     for row in session.query(&triggers_query(scope)).await?.iter() {
         let (database, name, table): (String, String, String) = (row.get(0)?, row.get(1)?, row.get(2)?);
-        // Those of a roll come and go with it.
+        // Those of a run come and go with it, node by node. So they do not count for the places of the others either.
         if name.starts_with(GUARD_PREFIX) {
             continue;
         }
         if scope.has_database(&database) && scope.has_object(&database, &table) {
-            triggers.push((Object::new(ObjectKind::Trigger, database, name), row.get(3)?));
+            let place = places.entry([database.clone(), table, row.get(3)?, row.get(4)?]).or_default();
+            *place += 1;
+            triggers.push((Object::new(ObjectKind::Trigger, database, name), place.to_string()));
         }
     }
     Ok(triggers)

@@ -158,14 +158,16 @@ async fn what_may_differ_is_no_difference() -> Result<(), Error> {
     fresh(&sandbox).await;
     everywhere(
         &sandbox,
-        "create table d.t (id int auto_increment primary key, v int);\ninsert into d.t (v) values (1);\n",
+        "create table d.t (id int auto_increment primary key, v int);\ninsert into d.t (v) values (1);\n\
+         create trigger d.own after update on d.t for each row set @own = 1;\n",
     )
     .await;
-    // Another next value, and another physical form of the same rows.
+    // Another next value, another physical form of the same rows, and a run's trigger before the table's own.
     on_this_node_only(
         &sandbox.nodes()[1],
         "alter table d.t auto_increment = 1000;\nalter table d.t add column w int, algorithm=instant;\n\
-         alter table d.t drop column w, algorithm=instant;\n",
+         alter table d.t drop column w, algorithm=instant;\n\
+         create trigger d.galera_schema_guard_w1_update after update on d.t for each row precedes own set @ours = 1;\n",
     )
     .await;
     schema(&sandbox, &["verify", "--database", "d"]).expect_code(0);
