@@ -128,6 +128,12 @@ impl Fence {
         self.holders.iter().flatten().map(|holder| (holder.session.node.clone(), holder.session.thread))
     }
 
+    /// Adds these sessions to those for which a drain does not wait.
+    pub(crate) fn set_aside(&self, aside: &mut Vec<(String, u64)>) {
+        let new = Vec::from_iter(self.threads().filter(|thread| !aside.contains(thread)));
+        aside.extend(new);
+    }
+
     /// Releases all fence locks by closing their sessions.
     pub(crate) async fn close(self) {
         for holder in self.holders.into_iter().flatten() {

@@ -18,6 +18,7 @@ pub(crate) async fn raise(cx: &mut Context<'_>, statement: &PlannedStatement) ->
     cx.hint(format!("While the chunks run, changes of the primary key of {} fail with error 1205.", fence.table));
     cx.watcher.made.insert(fence.name.clone());
     cx.watcher.fence.hold_key(&cx.nodes, fence).await?;
+    cx.watcher.fence.set_aside(&mut cx.request.aside);
     guards::add_missing(cx, &fence.triggers, &SessionSetup::NONE.set("sql_mode = ''")).await?;
     trigger_cache::reload(cx, &fence.table).await;
     // The chunks must see what other nodes wrote before they had the triggers.

@@ -156,9 +156,7 @@ pub(crate) fn tables<'a>(pass: CurrentPass<'a>) -> impl Iterator<Item = &'a Tabl
 pub(super) async fn raise(cx: &mut Context<'_>, watches: impl Iterator<Item = &Watch>) -> Result<(), ClusterError> {
     for watch in watches {
         cx.watcher.fence.raise(&cx.nodes, watch).await?;
-        // A drain must not wait for the sessions that hold the fence.
-        let new: Vec<_> = cx.watcher.fence.threads().filter(|thread| !cx.request.aside.contains(thread)).collect();
-        cx.request.aside.extend(new);
+        cx.watcher.fence.set_aside(&mut cx.request.aside);
     }
     Ok(())
 }
