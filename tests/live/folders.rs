@@ -194,9 +194,10 @@ async fn a_database_is_taken_over() -> Result<(), Error> {
     let history = "CREATE TABLE flyway_schema_history (installed_rank INT PRIMARY KEY, version TEXT, type TEXT, script TEXT, success BOOL);
         INSERT INTO flyway_schema_history VALUES (1, '1', 'BASELINE', '', 1), (2, '2', 'SQL', 'V2__bonus.sql', 0)";
     node.execute_in("shop", history).await?;
-    assert_says(&folder.apply(&sandbox, &[]).expect_code(3), &["--take-over"]);
+    assert_says(&folder.apply(&sandbox, &[]).expect_code(3), &["`--baseline FILE`"]);
     assert_says(&folder.apply(&sandbox, &["--take-over"]).expect_code(3), &["`2` as failed"]);
     node.execute("UPDATE shop.flyway_schema_history SET success = 1").await?;
+    assert_says(&folder.apply(&sandbox, &[]).expect_code(3), &["--take-over"]);
     folder.apply(&sandbox, &["--take-over"]).expect_code(0);
     folder.write(("V11__again.sql", "UPDATE coupon SET credit = credit + 1"));
     folder.apply(&sandbox, &[]).expect_code(0);
