@@ -258,15 +258,14 @@ async fn a_fenced_source_is_compared_with_its_start() -> Outcome {
     let sandbox = shared().await;
     let config = quick_config(&sandbox);
     let sql = format!("UPDATE t SET note = total; {MEANWHILE}; ALTER TABLE t DROP total");
-    for (writes, code) in [
-        ("DELETE FROM t WHERE id = '1'; INSERT INTO t (id) VALUES ('y')", 0),
-        ("UPDATE t SET total = 0 WHERE id = '1'", 6),
-    ] {
+    for (writes, code) in [("DELETE FROM t WHERE id = '1'", 0), ("UPDATE t SET total = 0 WHERE id = '1'", 6)] {
         loaded(&sandbox, "sc_fence", ORDERS).await;
         let mut run = Running::in_step(config.path(), &["apply", "--yes", "--database", "sc_fence", "-e", &sql]);
         assert!(run.until("rows_finished", 1));
-        let key_change = sandbox.nodes()[2].execute_in("sc_fence", "UPDATE t SET id = 'x' WHERE id = '2'").await;
-        assert!(key_change.is_err_and(|error| error.to_string().contains("holds this table")));
+        for fenced in ["UPDATE t SET id = 'x' WHERE id = '2'", "INSERT INTO t (id) VALUES ('y')"] {
+            let answer = sandbox.nodes()[2].execute_in("sc_fence", fenced).await;
+            assert!(answer.is_err_and(|error| error.to_string().contains("holds this table")), "{fenced}");
+        }
         // The triggers let the migration's own session pass.
         sandbox.nodes()[1].execute_in("sc_fence", &format!("SET @galera_schema_run = 1; {writes}")).await?;
         run.let_go();

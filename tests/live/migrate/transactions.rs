@@ -398,7 +398,7 @@ async fn the_warnings_of_chunks_reach_the_tool() -> Result<(), Error> {
         send(&mut tool, &["COMMIT"]).await;
     }
     // The warning quotes a value, which the log must not.
-    let tool = deploy.session(&["UPDATE IGNORE t SET v = 'hunter2' + 1 WHERE id % 20 = 1"]).await;
+    let tool = deploy.session(&["UPDATE IGNORE t SET code = 'hunter2' + 1 WHERE id % 20 = 1"]).await;
     assert!(tool.get_warnings() > 0);
     let ended = deploy.exit(0).expect_code(0);
     assert_says(&ended, &["gave 2,800 warning(s). The first: Data truncated for column 'code'", "value: .. (1292)"]);

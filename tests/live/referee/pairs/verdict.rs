@@ -253,7 +253,7 @@ impl Hearing<'_> {
     async fn compare_source(&self, ours: &Snapshot) -> Result<Findings, Trouble> {
         let (migration, writes) = (&self.case.migration, self.writes());
         let mut twins = Vec::new();
-        for (end, _) in migration.match_indices('\n') {
+        for end in [0].into_iter().chain(migration.match_indices('\n').map(|(end, _)| end)) {
             twins.extend(self.twin("", &writes, &migration[..end]).await?);
             twins.extend(self.twin(&migration[..end], &writes, "").await?);
         }
