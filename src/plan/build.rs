@@ -32,7 +32,7 @@ pub fn build(mut analyses: Vec<Analysis>, situation: &Situation<'_>) -> Plan {
     count_added_rows(&mut analyses, situation);
     let watching: Vec<Analysis> =
         analyses.iter().filter(|analysis| !analysis.backfill.watches.is_empty()).cloned().collect();
-    let late = watch::late::placed(&analyses, situation);
+    let late = watch::late_planning::placed(&analyses, situation);
     for watch in watching.iter().flat_map(|analysis| &analysis.backfill.watches).chain(late.iter().map(|it| &it.0)) {
         watch.mark_watched_changes(&mut analyses);
     }
@@ -55,7 +55,7 @@ pub fn build(mut analyses: Vec<Analysis>, situation: &Situation<'_>) -> Plan {
     index_roll::add_estimates_and_notes(&copy_times, &mut statements);
     add_cut_over_stalls(&mut statements, situation);
     watch::attach_watches(&watching, &mut statements, situation);
-    watch::late::attach(late, &mut statements, situation);
+    watch::late_planning::attach(late, &mut statements, situation);
     keep_old::withdraw_where_unsafe(&mut statements);
     keep_old::end_revertible_swaps(&mut statements, situation);
     verify_rows::attach_row_comparisons(&mut statements, &to_innodb, situation);

@@ -120,7 +120,7 @@ pub use types::{
 };
 pub use watch::WantedWatch;
 pub use watch::late::LateWatch;
-pub(crate) use watch::late::{WITHOUT_FOREIGN_KEY_CHECKS, defer_null_checks, drop_accepted_orphan_checks};
+pub(crate) use watch::late_planning::{WITHOUT_FOREIGN_KEY_CHECKS, defer_null_checks, drop_accepted_orphan_checks};
 pub(crate) use watch::{
     COPIED_MEANWHILE, KEEP_CLIENT_VALUES, LOCK_RELEASED, RECOMPUTE_VALUES, RecordTable, SourceCheck, UNFENCED_ENDING,
     WRITTEN_KEYS_TABLE, WatchRecord,

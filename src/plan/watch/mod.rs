@@ -3,6 +3,7 @@
 //! `plan/backfill/history.rs` finds the tables that need one.
 
 pub(super) mod late;
+pub(super) mod late_planning;
 pub(super) mod moved_columns;
 pub(super) mod new_column;
 pub(super) mod replay;

@@ -53,7 +53,7 @@ use super::context::Context;
 use super::context::fence::Fence;
 use super::context::migration_session::{MigrationSession, TEXT_NOT_JOURNALED};
 use super::context::tool_request::RowsLeft;
-use super::watch::key_fence;
+use super::step::key_fence;
 use crate::cluster::{ClusterError, Outcome, Session};
 use crate::dml::{Chunks, UpdateShape, change};
 use crate::engine::runtime::reporter::Reporter;

@@ -5,7 +5,8 @@ use tokio::time::Instant;
 use crate::cluster::ClusterError;
 use crate::engine::apply::backfill::{Count, Stage, run_unit, stage_of, with_progress};
 use crate::engine::apply::context::{Context, answer_for_error};
-use crate::engine::apply::watch::{catch_up, key_fence, write_watch};
+use crate::engine::apply::step::key_fence;
+use crate::engine::apply::watch::{catch_up, write_watch};
 use crate::event::Event;
 use crate::run::Answer;
 

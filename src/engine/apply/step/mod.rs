@@ -5,6 +5,7 @@ pub(crate) mod conversion_window;
 pub(crate) mod drift;
 pub(crate) mod guards;
 pub(crate) mod incompatible_rows;
+pub(crate) mod key_fence;
 pub(crate) mod look;
 pub(crate) mod members;
 pub(crate) mod old_snapshots;

@@ -3,7 +3,6 @@
 pub(crate) mod catch_up;
 pub(crate) mod checksums;
 mod fenced_source;
-pub(crate) mod key_fence;
 pub(crate) mod signs;
 mod span;
 mod stops;

@@ -2,14 +2,14 @@
 //! removes watches, and raises and lowers their fences.
 
 use super::span::{all, live_watches, pass_bounds};
-use super::{fenced_source, key_fence, signs};
+use super::{fenced_source, signs};
 use crate::cluster::ClusterError;
 use crate::engine::apply::context::current_pass::CurrentPass;
 use crate::engine::apply::context::fence::Watcher;
 use crate::engine::apply::context::{Context, answer_for_error};
 use crate::engine::apply::replay::Replayer;
 use crate::engine::apply::replay::records::{self, Records};
-use crate::engine::apply::step::{guards, temporary_triggers};
+use crate::engine::apply::step::{guards, key_fence, temporary_triggers};
 use crate::engine::apply::trigger_cache;
 use crate::engine::shadow_table::own_triggers::list_triggers;
 use crate::plan::{GuardObject, Method, RecordTable, Replay, WRITTEN_KEYS_TABLE, Watch, WatchRecord};
