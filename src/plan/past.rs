@@ -99,7 +99,14 @@ pub(crate) struct RestoredKey {
 
 impl Past<'_> {
     pub(crate) fn concerns(&self, next: &Sent) -> Concerns {
-        let mut profile = ServerProfile::of(self.dialect.version);
+        // The tool's session may allow what the defaults do not. A statement that the model refused would get no care.
+        let mut profile = ServerProfile {
+            foreign_key_checks: false,
+            innodb_strict_mode: false,
+            keeps_history: true,
+            sql_mode: String::new(),
+            ..ServerProfile::of(self.dialect.version)
+        };
         profile.settings.dialect = self.dialect;
         let mut catalog = self.first_catalog(&profile);
         let mut analyzer = StatementAnalyzer::new(&mut catalog, self.programs, &profile);
@@ -319,6 +326,14 @@ mod tests {
             let found = concerns(&format!("ALTER TABLE t ADD new INT; {middle}; ALTER TABLE t DROP old"));
             assert_eq!((found.replays.len(), found.removes.len()), (replays, compared), "{middle}");
         }
+    }
+
+    #[test]
+    fn what_only_a_setting_of_the_session_allows_gets_its_care_too() {
+        let versioned = "ALTER TABLE t ADD SYSTEM VERSIONING; ALTER TABLE t ADD new INT; UPDATE t SET new = old";
+        assert_eq!(concerns(&format!("{versioned}; ALTER TABLE t DROP old")).replays.len(), 1);
+        let copied = "CREATE TABLE u (id INT PRIMARY KEY); INSERT INTO u SELECT id + 1 FROM p";
+        assert_eq!(concerns(&format!("{copied}; DROP TABLE p")).removes.len(), 1);
     }
 
     #[test]
