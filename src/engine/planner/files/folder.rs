@@ -104,9 +104,9 @@ impl Selector<'_> {
             (Baseline::None, Some(_)) if self.is_beside_framework() => Ok(Taken::default()),
             // Two records of one history would contradict each other.
             (Baseline::None, Some(table)) => {
-                let listed = self.files_listed_in(&TableName::new(database, table), files).await?;
+                let listed = self.files_listed_in(&TableName::new(database, table), files).await;
                 let without_it = match listed {
-                    Ok(_) if readable.len() == 1 => "add `--take-over`",
+                    Ok(Ok(_)) if readable.len() == 1 => "add `--take-over`",
                     _ => "name the last file that the database has with `--baseline FILE`",
                 };
                 Err(refused(format!("A framework records the migrations of `{database}` in the table `{table}`."))
