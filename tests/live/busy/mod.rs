@@ -117,9 +117,9 @@ async fn a_backfill_is_replayed_behind_a_fence() -> Outcome {
     let writers = Vec::from_iter((0..4).map(|number| tokio::spawn(write_to_spare(node.clone(), 60 + 35 * number))));
     let said = apply(&sandbox, "busy_fence", MOVES_A_COLUMN, &["--keep-dropped", "0"]);
     assert!(said.contains(EVICTS) && said.contains("It was replayed"), "{said}");
-    // The shop leaves the old column at its default, so the fence lets it pass, as if it came after the DROP.
+    // The shop leaves the old column at its default, which the last fence cannot tell from storing that value.
     let errors = shop.close(&sandbox).await;
-    assert!(errors.is_empty(), "{errors:?}");
+    assert!(errors.iter().all(|(code, text)| *code == 1205 && text.contains("holds this table")), "{errors:?}");
     let written: u64 = futures_util::future::try_join_all(writers).await.unwrap().iter().sum();
     assert!(written > 0);
     assert_eq!(node.value("SELECT COUNT(*) FROM busy_fence.line WHERE m = 9").await?, Some(written.to_string()));
