@@ -19,7 +19,7 @@ pub(crate) fn may_be_inexact(printed: &str) -> bool {
     printed.contains(LOSSY_CHARACTERS) || printed.contains("` float ")
 }
 
-/// A snapshot with exact tables. The fingerprints of plans and runs are those of a plain [`snapshot`].
+/// A snapshot with exact tables. The fingerprints of plans and runs are those of a plain [`snapshot()`].
 pub(crate) async fn exact_snapshot(session: &mut Session, scope: &Scope) -> Result<SchemaSnapshot, ClusterError> {
     let mut seen = snapshot(session, scope).await?;
     for (object, definition) in &mut seen.objects {

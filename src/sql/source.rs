@@ -31,7 +31,7 @@ impl<'a> Source<'a> {
         Self { text: Cow::Owned(text), invalid }
     }
 
-    /// The text. Offsets of [`super::split`] count in it.
+    /// The text. Offsets of [`super::split()`] count in it.
     pub fn text(&self) -> &str {
         &self.text
     }
