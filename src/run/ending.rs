@@ -150,8 +150,9 @@ fn outcome(plan: &RunPlan, state: &State) -> Outcome {
     if !home || state.progress() {
         return Outcome::Resumable;
     }
-    if state.now.without_record && !state.touched {
-        // With no step in the journal, the fault may be something that the earlier process left behind.
+    if state.now.without_record && !state.touched && fault.way_on == WayOn::Resume {
+        // With no step in the journal, the fault may be something that the earlier process left behind. A fault with a way on of
+        // its own has a known cause.
         return Outcome::Unknown;
     }
     match fault.kind.exit_code_if_untouched() {

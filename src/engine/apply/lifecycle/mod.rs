@@ -25,7 +25,7 @@ use crate::event::{Aborts, Event};
 use crate::ordering::AWAITING_DROP_PREFIX;
 use crate::plan::Plan;
 use crate::plan::files::footprint::RunFootprint;
-use crate::run::{Ending, FaultKind, Goal, Machine, Outcome, Standing, State};
+use crate::run::{Ending, FaultKind, Goal, Machine, Outcome, Standing, State, WayOn};
 use executor::Executor;
 
 /// Drives a run to its end and journals the outcome. `left` lists the remaining statements of a run that was taken over.
@@ -71,6 +71,10 @@ async fn clean_up(executor: &mut Executor<'_>, state: &State, ending: &mut Endin
     if takes_errors && refused && !is_half_way && !ending.keeps_copy && ending.outcome == Outcome::Resumable {
         ending.outcome = Outcome::Undone;
         ending.left = vec!["A part of its rows may have changed.".to_owned()];
+    }
+    if executor.is_resumed && ending.way_on == WayOn::Choose && ending.outcome.is_final() {
+        ending.text +=
+            "\n  Start the migration tool again. `schema migrate` then asks which values these rows are to have.";
     }
     cx.nodes.must_go_on = false;
     cx.nodes.procedure_cache.needs_consent = false;
