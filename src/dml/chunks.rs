@@ -198,7 +198,7 @@ impl Chunks {
         let range = self.range(self.shown.as_deref(), after, last);
         let condition = self.only_where.iter().fold(range, |range, more| format!("{range} AND {more}"));
         // To materialize a subquery, the server would read the whole table for each chunk.
-        let hint = if self.reads_itself || !self.own_children.is_empty() {
+        let hint = if self.reads_itself || !self.own_children.is_empty() || condition.contains(" IN (SELECT ") {
             "SET STATEMENT optimizer_switch = 'materialization=off' FOR "
         } else {
             ""
@@ -235,6 +235,13 @@ impl Chunks {
             names.iter().zip(key).map(|(name, value)| format!("{name} = {value}")).collect::<Vec<_>>().join(" AND ")
         };
         format!("({})", keys.iter().map(one).collect::<Vec<_>>().join(" OR "))
+    }
+
+    /// The condition that the table `copies` has no row with this one's key.
+    pub(crate) fn is_not_among(&self, copies: &Self) -> String {
+        let (key, link) = (self.names(self.shown.as_deref()).join(", "), copies.names(None));
+        let (table, has_link) = (copies.table.quoted(), link.join(" IS NOT NULL AND "));
+        format!("({key}) NOT IN (SELECT {} FROM {table} WHERE {has_link} IS NOT NULL)", link.join(", "))
     }
 
     fn names(&self, shown: Option<&str>) -> Vec<String> {

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::clauses::{Clauses, condition_place};
 use super::{Change, Verb};
+use crate::ddl::model::same_name;
 use crate::sql::{Dialect, Token, comma_separated, text_of, tokens};
 
 /// What an UPDATE sets and reads. Names are in lower case.
@@ -30,8 +31,8 @@ impl UpdateShape {
         let (mut sets, mut values, mut words) = (BTreeSet::new(), vec!["1"], BTreeSet::new());
         for (assignment, column) in comma_separated(clauses.assignments).zip(&divisible.sets) {
             let sign = assignment.iter().position(|token| token.is_punct(b'='))?;
-            let (target, value) = (&assignment[..sign], &assignment[sign + 1..]);
-            if !target.iter().map(name).eq(value.iter().map(name)) || !value.last()?.is_name() {
+            let value = &assignment[sign + 1..];
+            if !assigns_itself(assignment, sql, dialect) {
                 sets.insert(column.to_lowercase());
                 // DEFAULT is not valid in a select list.
                 values.extend(text_of(sql, value).filter(|value| !value.eq_ignore_ascii_case("DEFAULT")));
@@ -56,11 +57,57 @@ impl UpdateShape {
     }
 }
 
+/// An UPDATE without its assignments to these columns. Blanks take their place, so that the positions in the text stay valid.
+/// `None` if it then changes no column.
+pub(crate) fn without_assignments(sql: &str, dialect: Dialect, columns: &[&str]) -> Option<String> {
+    let all = tokens(sql, dialect);
+    let clauses = Clauses::read(Verb::Update, sql, dialect, &all)?;
+    let (mut text, mut rest) = (sql.to_owned(), clauses.assignments);
+    let (mut has_assignment, mut changes_column) = (false, false);
+    for (at, (assignment, column)) in comma_separated(rest).zip(clauses.assigned_columns()?).enumerate() {
+        let (comma, after) = rest.split_at(usize::from(at > 0));
+        rest = &after[assignment.len()..];
+        let stays = !columns.iter().any(|it| same_name(it, &column));
+        let comma = comma.iter().filter(|_| !(stays && has_assignment));
+        for token in comma.chain(assignment.iter().filter(|_| !stays)) {
+            let place = token.span.start as usize..token.span.end as usize;
+            text.replace_range(place.clone(), &" ".repeat(place.len()));
+        }
+        has_assignment |= stays;
+        changes_column |= stays && !assigns_itself(assignment, sql, dialect);
+    }
+    changes_column.then_some(text)
+}
+
+/// Whether an assignment is `c = c`, which only keeps ON UPDATE from setting the column.
+fn assigns_itself(assignment: &[Token], sql: &str, dialect: Dialect) -> bool {
+    let name = |token: &Token| token.unquoted(sql, dialect).to_lowercase();
+    assignment.iter().position(|token| token.is_punct(b'=')).is_some_and(|sign| {
+        let (target, value) = (&assignment[..sign], &assignment[sign + 1..]);
+        target.iter().map(name).eq(value.iter().map(name)) && value.last().is_some_and(|last| last.is_name())
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::dml::change;
     use crate::sql::ServerVersion;
+
+    #[test]
+    fn assignments_are_left_out_in_place() {
+        let sql = "UPDATE t SET t.`A` = f('é', 1), b = 2 /* c */, c = (SELECT 1, 2), at = at WHERE a";
+        for (columns, expected) in [
+            (&["a"][..], Some("UPDATE t SET b = 2 /* c */, c = (SELECT 1, 2), at = at WHERE a")),
+            (&["b"], Some("UPDATE t SET t.`A` = f('é', 1) /* c */, c = (SELECT 1, 2), at = at WHERE a")),
+            (&["a", "b"], Some("UPDATE t SET /* c */ c = (SELECT 1, 2), at = at WHERE a")),
+            (&["a", "b", "c"], None),
+        ] {
+            let left = without_assignments(sql, Dialect::new(ServerVersion::new(10, 11, 19)), columns);
+            assert!(left.iter().all(|left| left.len() == sql.len()));
+            assert_eq!(left.map(|it| Vec::from_iter(it.split_whitespace()).join(" ")).as_deref(), expected);
+        }
+    }
 
     #[test]
     fn names_that_are_keywords_end_no_clause() {

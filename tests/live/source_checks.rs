@@ -19,6 +19,9 @@ pub fn tests() -> Vec<Test> {
         test!(Quick, a_clients_value_is_kept_or_computed_again_as_the_user_says),
         test!(Full, an_answer_in_advance_covers_only_the_values_of_clients),
         test!(Full, a_value_from_before_the_triggers_is_a_clients),
+        test!(Full, the_columns_beside_a_clients_value_are_filled),
+        test!(Full, a_move_goes_around_the_rows_that_clients_have_copied),
+        test!(Full, a_replay_comes_before_a_new_constraint),
         test!(Full, a_cascade_into_the_source_is_replayed),
         test!(Full, moved_columns_are_computed_again_in_both_directions),
         test!(Full, a_clients_write_to_the_new_table_is_kept),
@@ -219,6 +222,57 @@ async fn a_clients_write_to_the_new_table_is_kept() -> Outcome {
     written_during_a_stop(&sandbox, "sc_copies", sql, writes).await?;
     let found = "SELECT GROUP_CONCAT(cents ORDER BY id) FROM sc_copies.u WHERE id IN ('1', '2', 'new')";
     assert_eq!(value(&sandbox, found).await?, "1,900,42");
+    Ok(())
+}
+
+async fn the_columns_beside_a_clients_value_are_filled() -> Outcome {
+    let sandbox = shared().await;
+    let (add, fill) = ("ALTER TABLE t ADD a INT, ADD b INT, ADD c INT", "UPDATE t SET a = n, b = 2 * n, c = 3 * n");
+    let writes = "UPDATE t SET a = 0 WHERE id = 1; UPDATE t SET b = 0, c = 0 WHERE id = 2; UPDATE t SET a = 0, b = 0, c = 0 WHERE id = 3; \
+                  INSERT INTO t (id, n, c) VALUES (0, 7, 0)";
+    for (rows, sql, expected) in [
+        (300, format!("{add}; GATE; ALTER TABLE gate COMMENT ''; {fill}"), "7 14 0,0 2 3,2 0 0,0 0 0,4 8 12"),
+        (60_000, format!("{add}; GATE; {fill}"), "7 14 0,0 2 3,2 0 0,0 0 0,4 8 12"),
+        (300, format!("{add}; {fill}; GATE; ALTER TABLE t DROP n"), "7 14 0,0 2 3,2 0 0,0 0 0,4 8 12"),
+    ] {
+        let tables =
+            format!("CREATE TABLE t (id INT PRIMARY KEY, n INT); INSERT INTO t SELECT seq, seq FROM seq_1_to_{rows}");
+        loaded(&sandbox, "sc_beside", &tables).await;
+        written_during_a_stop(&sandbox, "sc_beside", &sql, writes).await?;
+        let found = "SELECT GROUP_CONCAT(CONCAT_WS(' ', a, b, c) ORDER BY id) FROM sc_beside.t WHERE id < 5";
+        assert_eq!(value(&sandbox, found).await?, expected, "{sql}");
+    }
+    Ok(())
+}
+
+async fn a_move_goes_around_the_rows_that_clients_have_copied() -> Outcome {
+    let sandbox = shared().await;
+    let sql = "CREATE TABLE u (id INT PRIMARY KEY, n INT); GATE; INSERT INTO u SELECT id, n FROM t AS source; ALTER TABLE t DROP n";
+    for rows in [300, 60_000] {
+        let tables =
+            format!("CREATE TABLE t (id INT PRIMARY KEY, n INT); INSERT INTO t SELECT seq, seq FROM seq_1_to_{rows}");
+        loaded(&sandbox, "sc_around", &tables).await;
+        written_during_a_stop(&sandbox, "sc_around", sql, &format!("INSERT INTO u VALUES (2, 2), ({rows}, {rows})"))
+            .await?;
+        assert_eq!(value(&sandbox, "SELECT SUM(n = id) FROM sc_around.u").await?, rows.to_string());
+    }
+    // A duplicate that is the statement's own still fails it.
+    loaded(&sandbox, "sc_around", ORDERS).await;
+    let sql = "CREATE TABLE u (id VARBINARY(9), one INT, KEY (id), UNIQUE (one)); INSERT INTO u SELECT id, 1 FROM t";
+    let failed = schema(&sandbox, &["apply", "--yes", "--database", "sc_around", "-e", sql]);
+    assert_says(&failed.expect_code(6), &["Duplicate"]);
+    schema(&sandbox, &["abort", "--yes"]).expect_code(0);
+    Ok(())
+}
+
+async fn a_replay_comes_before_a_new_constraint() -> Outcome {
+    let sandbox = shared().await;
+    loaded(&sandbox, "sc_unique", ORDERS).await;
+    let sql = "ALTER TABLE t ADD cents INT NOT NULL DEFAULT 0; UPDATE t SET cents = total * 100; GATE; \
+               ALTER TABLE t ADD UNIQUE (cents); INSERT INTO gate VALUES (2); ALTER TABLE t DROP total";
+    let writes = "INSERT INTO t (id, total) VALUES ('a', 1000), ('b', 2000)";
+    written_during_a_stop(&sandbox, "sc_unique", sql, writes).await?;
+    assert_eq!(cents(&sandbox, "sc_unique", "'a', 'b'").await, "100000,200000");
     Ok(())
 }
 

@@ -141,8 +141,7 @@ impl Migration<'_> {
             KEEP_CLIENT_VALUES,
             format!("{found}\nIf they keep their values, what the source says of them is lost."),
         );
-        let is_answered = question.answers().all(|answer| self.terms.accepted.contains(&answer));
-        if is_answered || !self.is_accepted(&question, sink, signals).await {
+        if self.terms.accepts_all(&question) || !self.is_accepted(&question, sink, signals).await {
             let answers = [KEEP_CLIENT_VALUES, RECOMPUTE_VALUES].map(|code| format!("{code}@{}", question.id));
             return Err(refusal::either_answer_error(&question, answers));
         }

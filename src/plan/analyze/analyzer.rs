@@ -57,14 +57,18 @@ impl Analysis {
         self.backfill.few = change.lists || change.named.len() < 2 && adds || change.named.is_empty();
     }
 
-    fn take_protection(&mut self, Protection { watches, only_where, undermined }: Protection) {
+    fn take_protection(&mut self, Protection { watches, unwritten, uncopied, undermined }: Protection) {
         self.backfill.watches = watches;
-        let Some(RowWork { parts, .. }) = &mut self.backfill.rows else { return };
-        if let Some(table) = undermined.filter(|_| parts.is_some()) {
+        let Some(rows) = &mut self.backfill.rows else { return };
+        if let Some(table) = undermined.filter(|_| rows.parts.is_some()) {
             self.backfill.whole = Some(format!("its own triggers or cascades change {table}, which it reads"));
-            *parts = None;
+            rows.parts = None;
         }
-        parts.iter_mut().for_each(|parts| parts.only_where.clone_from(&only_where));
+        if let Some(parts) = &mut rows.parts {
+            parts.only_where = unwritten.values().cloned().reduce(|all, next| format!("{all} AND {next}"));
+        }
+        rows.unwritten = Some(unwritten).filter(|columns| columns.len() > 1).unwrap_or_default();
+        rows.uncopied = uncopied;
     }
 }
 

@@ -52,8 +52,10 @@ pub(crate) struct RowHistory {
 #[derive(Default)]
 pub(crate) struct Protection {
     pub(crate) watches: Vec<WantedWatch>,
-    /// An extra WHERE condition, so that the UPDATE skips rows in which a client has already written the new column.
-    pub(crate) only_where: Option<String>,
+    /// The new columns that an UPDATE fills, each with the condition that no client has written it yet.
+    pub(crate) unwritten: BTreeMap<String, String>,
+    /// The same for the row that an INSERT makes in a new table.
+    pub(crate) uncopied: Option<String>,
     /// A table that the statement reads, and that its own triggers or cascades change. Later chunks would see other rows there.
     pub(crate) undermined: Option<TableName>,
 }
@@ -112,16 +114,19 @@ impl RowHistory {
         };
         let undermined = named.iter().find(is_read).cloned();
         let parts = parts.filter(|_| undermined.is_none());
-        let only_where = parts.and_then(|parts| self.unfilled.still_unwritten_condition(&new, parts.shown.as_deref()));
+        let unwritten =
+            parts.map(|it| self.unfilled.unwritten_conditions(&new, it.shown.as_deref())).unwrap_or_default();
+        let first_move = new.moved.as_ref().filter(|moved| moved.is_first && !new.footprint.runs_trigger);
+        let uncopied = parts.zip(first_move).map(|(parts, moved)| parts.is_not_among(&moved.copies));
 
         let removed = self.overwritten_by(&new, catalog);
         self.note_exposures(&removed, Some(&new));
         let mut watches = self.watches_before_removal(analysis.index, &removed, Some(&new));
-        watches.extend(self.watch_for_target(&new, only_where.is_some()));
+        watches.extend(self.watch_for_target(&new, !unwritten.is_empty()));
         watches.extend(parts.and_then(|parts| self.watch_for_natural_key(analysis.index, parts)));
         self.unfilled.follow(&new);
         self.changes.push(new);
-        Protection { watches, only_where, undermined }
+        Protection { watches, unwritten, uncopied, undermined }
     }
 
     fn row_change(&self, analysis: &Analysis, change: Option<&Change>, catalog: &Catalog) -> RowChange {

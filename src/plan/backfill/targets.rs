@@ -64,12 +64,13 @@ impl Unfilled {
         self.tables.get(table).copied()
     }
 
-    /// A WHERE condition that the UPDATE's target columns still hold their defaults, so that it overwrites no client's write.
-    /// Without concurrent writes it matches every row. `shown` is the table's name or alias in the UPDATE.
-    pub(super) fn still_unwritten_condition(&self, change: &RowChange, shown: Option<&str>) -> Option<String> {
+    /// For each column that an UPDATE sets, the condition that it still holds its default. Without concurrent writes, every row
+    /// meets all of them. Empty unless each column has one. `shown` is the table's name or alias in the UPDATE.
+    pub(super) fn unwritten_conditions(&self, change: &RowChange, shown: Option<&str>) -> BTreeMap<String, String> {
         let shown = shown.map_or_else(String::new, |shown| quote_name(shown) + ".");
-        let has_first_value = |place: ColumnName| self.columns.get(&place)?.exact_unwritten_condition(&shown);
-        let all: Vec<String> = change.written_columns().map(has_first_value).collect::<Option<_>>()?;
-        (!all.is_empty()).then(|| all.join(" AND "))
+        let condition = |place: ColumnName| {
+            self.columns.get(&place)?.exact_unwritten_condition(&shown).map(|condition| (place.1, condition))
+        };
+        change.written_columns().map(condition).collect::<Option<_>>().unwrap_or_default()
     }
 }

@@ -144,6 +144,8 @@ impl WantedWatch {
             false => self.watch(number, replay.or(after_stop), None),
         };
         watch.replays_only_after_stop = replay.is_none() && after_stop.is_some();
+        watch.replays_before =
+            replay.or(after_stop).map(|it| self.checks_of_filled_rows(it, within)).unwrap_or_default();
         let unchecked = match (&watch.replay, self.fenced_source(within, situation)) {
             (Some(replay), _) if replay.needs_check() => {
                 replay.why_not_recomputable(analysis.dialect).map(str::to_owned)
@@ -164,6 +166,19 @@ impl WantedWatch {
             Reason::new(ReasonCode::BackfillUnchecked, text)
         });
         Outcome::Watched(Box::new(watch), [reason].into_iter().chain(unchecked).collect())
+    }
+
+    /// The statements `within` the watch, before its last, that would fail on a row which is yet to be replayed.
+    fn checks_of_filled_rows(&self, replayed: &Replayed, within: &[PlannedStatement]) -> Vec<usize> {
+        let filled = replayed.replay.copies.as_ref().map_or(&self.table, |copies| &copies.table);
+        let is_between =
+            |one: &&PlannedStatement| Some(&one.index) > replayed.statements.last() && one.index < self.until;
+        let checks_it = |one: &&PlannedStatement| {
+            matches!(one.method(), Method::Toi | Method::Rsu)
+                && !one.late_checks.is_empty()
+                && one.effect.tables.contains(filled)
+        };
+        within.iter().filter(is_between).filter(checks_it).map(|one| one.index).collect()
     }
 
     /// The fence on a natural key that the plan leaves out. Conflicts with clients can still make the run take chunks.
@@ -440,6 +455,7 @@ impl WantedWatch {
             narrow,
             replay: replay.map(|it| it.replay.clone()),
             replays_only_after_stop: false,
+            replays_before: Vec::new(),
             destroys_nothing: !matches!(purpose, Purpose::Source { for_good: true, .. }),
             fenced_source: None,
             earlier: None,

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use super::clients_values::{Extent, fill_partly_written_rows};
 use super::marks::{Mark, Marks};
 use super::objections::triggers;
 use super::ranges::{keys_in, last_key};
@@ -14,8 +15,8 @@ use super::scope::Scope;
 use super::throttle::Throttle;
 use super::walk::KeyWalk;
 use super::{
-    Count, PROGRESS_INTERVAL, Retries, WSREP_ON_QUERY, begin_sql, chunk_lock_query, lock_rows, needs_session_state,
-    report_started,
+    Count, PROGRESS_INTERVAL, Retries, WSREP_ON_QUERY, begin_sql, lock_rows, needs_session_state, report_started,
+    row_lock_query,
 };
 use crate::cluster::{ClusterError, Outcome, Rows, Session};
 use crate::dml::{Chunks, Head, Verb};
@@ -23,7 +24,7 @@ use crate::engine::apply::context::Context;
 use crate::engine::apply::context::migration_session::MigrationSession;
 use crate::engine::apply::session::must_save_variables;
 use crate::event::Event;
-use crate::plan::PlannedStatement;
+use crate::plan::{Plan, PlannedStatement};
 
 /// Runs the remaining chunks of the statement, starting at `mark`. Returns the changed rows, including earlier attempts.
 pub(super) async fn run(
@@ -69,7 +70,7 @@ pub(super) async fn run_in(
     }
     let (mut done, mut count) = (mark.done, Count::of(&mark));
     let walk = Box::pin(scope.walk(&mut cx.nodes, cx.plan, open, (mark.upto, mark.last))).await?;
-    let (start, locking) = (ChunkStart::of(open, statement), chunk_lock_query(cx.plan, statement, parts));
+    let (start, locking) = (ChunkStart::of(open, statement), row_lock_query(cx.plan, statement, true));
     let mut divided = Divided { statement, parts, marks, start, locking, row_count: open.row_count, walk };
     let (started, mut reported, mut throttle) = (Instant::now(), Instant::now(), Throttle::new());
     let mut retries = Retries::default();
@@ -179,7 +180,7 @@ impl Divided<'_> {
         let is_last = self.walk.ends_at(&end);
         // Later chunks must not overwrite LAST_INSERT_ID(), which belongs to the statement's first row.
         let keeps_id = before.changed > 0 && must_save_variables(cx.plan, &cx.request);
-        let (outcome, work) = self.change_rows(open, &end, keeps_id).await?;
+        let (outcome, work) = self.change_rows(cx.plan, open, &end, keeps_id).await?;
         self.walk.adapt_to_work(work);
         let mut total = before;
         total.add(&outcome);
@@ -208,6 +209,7 @@ impl Divided<'_> {
     /// Begins a transaction, and runs the statement on one range of keys. Returns also its time without the network.
     async fn change_rows(
         &self,
+        plan: &Plan,
         open: &mut MigrationSession,
         end: &[String],
         saves_id: bool,
@@ -224,7 +226,10 @@ impl Divided<'_> {
         }
         let sql = parts.statement(&statement.execute, from, end);
         open.row_count = self.row_count;
-        let outcome = open.execute_narrowed(&statement.execute, &sql, needs_session_state(statement)).await?;
+        let extent = Extent::Chunk { after: from, last: end, is_locked: locked.is_some() };
+        let filled = fill_partly_written_rows(plan, open, statement, extent).await?;
+        let mut outcome = open.execute_narrowed(&statement.execute, &sql, needs_session_state(statement)).await?;
+        outcome.affected_rows += filled;
         Ok((outcome, began.elapsed().saturating_sub(open.session.round_trip() * round_trips)))
     }
 }

@@ -23,6 +23,7 @@
 
 pub(crate) mod chunk_size;
 mod chunks;
+mod clients_values;
 mod copy_session;
 mod marks;
 mod objections;
@@ -41,6 +42,7 @@ mod whole_limits;
 
 use std::time::Duration;
 
+use clients_values::{Extent, fill_partly_written_rows, without_copied_rows};
 use marks::{Mark, Marks};
 pub(crate) use marks::{Stage, forget_mark, stage_of};
 pub(crate) use retries::Retries;
@@ -132,6 +134,17 @@ struct Attempts {
 
 /// Runs the statements of one transaction, whole or in chunks, resuming from the progress mark and retrying on conflicts.
 pub(crate) async fn run_unit(cx: &mut Context<'_>, statements: &[&PlannedStatement]) -> Result<Count, ClusterError> {
+    let has_move = statements.iter().filter_map(|one| one.rows()).any(|rows| rows.uncopied.is_some());
+    match Box::pin(run_as_planned(cx, statements)).await {
+        Err(error) if has_move && error.code() == Some(server_error::DUP_ENTRY) => {
+            let around = Vec::from_iter(statements.iter().copied().map(without_copied_rows));
+            Box::pin(run_as_planned(cx, &Vec::from_iter(&around))).await
+        }
+        done => done,
+    }
+}
+
+async fn run_as_planned(cx: &mut Context<'_>, statements: &[&PlannedStatement]) -> Result<Count, ClusterError> {
     let Some(first) = statements.first() else { return Ok(Count::default()) };
     let marks = Marks::of(cx, first.index).await?;
     if statements.iter().any(|statement| statement.execute.is_empty()) {
@@ -305,18 +318,18 @@ async fn transaction(
                 report_started(&cx.run.reporter, open.session.node(), statement);
             }
             let (node, thread) = (open.session.node().to_owned(), open.session.thread_id());
-            let locking = row_lock_query(cx.plan, statement).filter(|_| is_alone);
+            let (plan, locking) = (cx.plan, row_lock_query(cx.plan, statement, false).filter(|_| is_alone));
             let sent = Box::pin(async {
                 if let Some(sql) = locking {
                     lock_rows(&mut open.session, &format!("{sql} FOR UPDATE")).await?;
                 }
-                match statement.rows().and_then(|rows| rows.parts.as_ref()) {
-                    Some(parts) => {
-                        open.execute(&parts.unchunked_statement(&statement.execute), needs_session_state(statement))
-                            .await
-                    }
-                    None => open.execute(&statement.execute, needs_session_state(statement)).await,
-                }
+                let Some(parts) = statement.rows().and_then(|rows| rows.parts.as_ref()) else {
+                    return open.execute(&statement.execute, needs_session_state(statement)).await;
+                };
+                let filled = fill_partly_written_rows(plan, open, statement, Extent::All).await?;
+                let sql = parts.unchunked_statement(&statement.execute);
+                let outcome = open.execute_narrowed(&statement.execute, &sql, needs_session_state(statement)).await?;
+                Ok(Outcome { affected_rows: outcome.affected_rows + filled, ..outcome })
             });
             match statement.rows().filter(|_| may_be_chunked) {
                 Some(rows) => Box::pin(scan::unless_starved(&mut cx.nodes, rows, (&node, thread), sent)).await,
@@ -429,22 +442,22 @@ pub(crate) fn begin_sql(statement: &PlannedStatement, is_alone: bool, start: &st
 
 /// The query that locks an UPDATE's rows first, if the table has an ON UPDATE timestamp. That timestamp is the statement's start
 /// time, so without the lock it could go backwards on a row that a client changes meanwhile.
-fn row_lock_query(plan: &Plan, statement: &PlannedStatement) -> Option<String> {
-    statement.rows()?.parts.as_ref().filter(|parts| parts.stamps)?;
-    let (sql, dialect) = (&statement.execute, dialect_of(plan, statement));
-    Some(format!("SELECT COUNT(*) {}", UpdateShape::of(&change(sql, dialect)?, sql, dialect)?.rows))
+fn row_lock_query(plan: &Plan, statement: &PlannedStatement, is_chunk: bool) -> Option<String> {
+    let parts = statement.rows()?.parts.as_ref().filter(|parts| parts.stamps)?;
+    Some(format!("SELECT COUNT(*) {}", rows_clause(plan, statement, parts, is_chunk)?))
 }
 
-/// As [`row_lock_query`], for a chunk, whose key range is still to be added.
-fn chunk_lock_query(plan: &Plan, statement: &PlannedStatement, parts: &Chunks) -> Option<String> {
-    let whole = row_lock_query(plan, statement)?;
-    match &parts.shown {
+/// The `FROM .. WHERE ..` of the rows that an UPDATE changes. For a chunk, the key range is still to be added.
+fn rows_clause(plan: &Plan, statement: &PlannedStatement, parts: &Chunks, is_chunk: bool) -> Option<String> {
+    let (sql, dialect) = (&statement.execute, dialect_of(plan, statement));
+    let shape = UpdateShape::of(&change(sql, dialect)?, sql, dialect)?;
+    Some(match &parts.shown {
         // The statement's own tables would compute all groups for each chunk.
-        Some(shown) if !parts.grouped.is_empty() => {
-            Some(format!("SELECT COUNT(*) FROM {} AS {} WHERE TRUE", parts.table.quoted(), quote_name(shown)))
+        Some(shown) if is_chunk && !parts.grouped.is_empty() => {
+            format!("FROM {} AS {} WHERE TRUE", parts.table.quoted(), quote_name(shown))
         }
-        _ => Some(whole),
-    }
+        _ => shape.rows,
+    })
 }
 
 async fn lock_rows(session: &mut Session, sql: &str) -> Result<(), ClusterError> {

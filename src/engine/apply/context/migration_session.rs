@@ -126,6 +126,19 @@ impl MigrationSession {
         outcome
     }
 
+    /// As [`Self::execute_narrowed`], for a query of the run's own that holds parts of the statement `written`.
+    pub(crate) async fn query_narrowed(&mut self, written: &str, query: &str) -> Result<Rows, ClusterError> {
+        if written.is_ascii() || self.charset.is_none() {
+            return self.session.query(query).await;
+        }
+        self.use_migration_charset().await?;
+        let rows = self.session.query(query).await;
+        if self.session.is_usable() {
+            self.session.query(RESET_CHARSET_SQL).await?;
+        }
+        rows
+    }
+
     /// Whether the server reads the migration's SQL as the UTF-8 that it is.
     pub(crate) fn reads_utf8(&self) -> bool {
         self.charset.as_ref().is_none_or(|charset| charset.starts_with("utf8"))

@@ -10,6 +10,7 @@ use super::cells::Values;
 use super::records::{Row, ids};
 use super::verdict::{Change, Conflict, Verdict, describe};
 use crate::cluster::ClusterError;
+use crate::dml::without_assignments;
 use crate::engine::apply::backfill::ranges::{Key, keys};
 use crate::engine::apply::backfill::{Retries, commit, is_lock_conflict, is_too_large};
 use crate::engine::apply::context::Context;
@@ -19,10 +20,20 @@ use crate::sql::quote_name;
 
 enum Attempt {
     Committed,
-    /// Not committed. Each row with all its records, its verdict, and its values in words.
-    Judged(Vec<(Row, Verdict, String)>),
+    /// Not committed.
+    Judged(Vec<Judged>),
     /// Not committed. Only a smaller batch shows which row is in the way.
     Unclear,
+}
+
+struct Judged {
+    /// With all its records.
+    row: Row,
+    verdict: Verdict,
+    /// The backfill has a value for a column that holds a default.
+    has_gap: bool,
+    /// Its key and values, in words.
+    shown: String,
 }
 
 impl Replayer<'_> {
@@ -41,6 +52,8 @@ impl Replayer<'_> {
                     (size, retries) = (self.batch_size.min(2 * size), Retries::default());
                 }
                 Ok(Attempt::Judged(judged)) => {
+                    let gaps = judged.iter().filter(|it| it.verdict == Verdict::Keep && it.has_gap);
+                    self.fill_gaps(&cx.watcher.fence, &Vec::from_iter(gaps.map(|it| it.row.key.clone()))).await?;
                     batch = self.set_aside(batch, judged).await?;
                     size = self.batch_size.min(2 * size);
                 }
@@ -116,23 +129,21 @@ impl Replayer<'_> {
             let shown_key =
                 [Some(stored), computed].into_iter().flatten().map(|it| &it.shown_key).find(|it| !it.is_empty());
             let key = shown_key.cloned().unwrap_or_else(|| row.key.join(", "));
-            (row.clone(), verdict, describe(&key, stored, computed.ok_or(failure.unwrap_or_default())))
+            let has_gap = computed.is_some_and(|computed| stored.lacks_any_of(computed));
+            let shown = describe(&key, stored, computed.ok_or(failure.unwrap_or_default()));
+            Judged { row: row.clone(), verdict, has_gap, shown }
         };
         let judged = Vec::from_iter(rows.iter().map(judge));
-        if judged.iter().all(|(_, verdict, _)| *verdict == Verdict::Replay) {
+        if judged.iter().all(|it| it.verdict == Verdict::Replay) {
             return computed.map(|_| None);
         }
         Ok(Some(Attempt::Judged(judged)))
     }
 
     /// Deals with the rows of a batch that are not to be replayed, and returns the others.
-    async fn set_aside(
-        &mut self,
-        batch: Vec<Row>,
-        judged: Vec<(Row, Verdict, String)>,
-    ) -> Result<Vec<Row>, ClusterError> {
+    async fn set_aside(&mut self, batch: Vec<Row>, judged: Vec<Judged>) -> Result<Vec<Row>, ClusterError> {
         let (mut again, mut settled, mut kept, mut doubted) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
-        for (as_read, (row, verdict, shown)) in batch.into_iter().zip(judged) {
+        for (as_read, Judged { row, verdict, shown, .. }) in batch.into_iter().zip(judged) {
             let has = |wanted| row.records.iter().any(|(_, kind)| *kind == wanted);
             match verdict {
                 Verdict::Replay => again.push(as_read),
@@ -157,6 +168,38 @@ impl Replayer<'_> {
         }
         self.records.delete_with_retries(session, &settled).await?;
         Ok(again)
+    }
+
+    /// Fills the columns that hold a default, in rows that keep their other values.
+    async fn fill_gaps(&mut self, fence: &Fence, rows: &[Key]) -> Result<(), ClusterError> {
+        let mut retries = Retries::default();
+        for row in rows.chunks(1) {
+            while let Err(error) = self.try_to_fill_gaps(fence, row).await {
+                if !retries.allow(&error) {
+                    return Err(error);
+                }
+                self.open.session.roll_back().await?;
+                retries.back_off().await;
+            }
+            retries = Retries::default();
+        }
+        Ok(())
+    }
+
+    async fn try_to_fill_gaps(&mut self, fence: &Fence, row: &[Key]) -> Result<(), ClusterError> {
+        self.open.session.query("START TRANSACTION").await?;
+        keys(&mut self.open.session, self.source, &format!("WHERE {} FOR UPDATE", self.source.one_of(None, row)))
+            .await?;
+        for cells in self.cells.read(&mut self.open.session, row).await?.into_values().flat_map(|it| it.rows) {
+            let columns = self.cells.names().into_iter().zip(cells);
+            let kept = Vec::from_iter(columns.filter(|(_, cell)| !cell.is_default).map(|(name, _)| name));
+            for update in &self.replay.updates {
+                if let Some(rest) = without_assignments(&update.sql, self.open.dialect, &kept) {
+                    self.open.execute_narrowed(&update.sql, &update.parts.statement_on(&rest, row), false).await?;
+                }
+            }
+        }
+        commit(fence, &mut self.open.session).await
     }
 
     async fn delete_records(&mut self, ids: &[u64]) -> Result<(), ClusterError> {

@@ -30,6 +30,14 @@ pub(super) struct Values {
     pub(super) rows: Vec<Vec<Cell>>,
 }
 
+impl Values {
+    /// Whether the backfill has a value for a column that holds a default.
+    pub(super) fn lacks_any_of(&self, computed: &Self) -> bool {
+        let mut cells = self.rows.iter().flatten().zip(computed.rows.iter().flatten());
+        cells.any(|(stored, computed)| stored.is_default && stored.digest != computed.digest)
+    }
+}
+
 pub(super) struct Cells<'a> {
     replay: &'a Replay,
     target: &'a Chunks,

@@ -45,7 +45,7 @@ pub(super) enum Verdict {
     Replay,
     /// The row holds what the backfill computes.
     Current,
-    /// The row keeps what it holds, as the user has chosen.
+    /// The row keeps its values, as the user has chosen. Only its columns that hold a default are filled.
     Keep,
     /// A client's value differs, and the user must choose.
     Ask,

@@ -1,7 +1,7 @@
 //! What happens before the statement at which a watch ends: the replay, the check, and a last replay behind a fence.
 
 use super::signs::{self, Bypass};
-use super::write_watch::{self, watches_ending_here};
+use super::write_watch::{self, watches_due, watches_ending_here};
 use super::{checksums, fenced_source, stops};
 use crate::cluster::ClusterError;
 use crate::engine::apply::context::{Context, answer_for_error};
@@ -20,7 +20,7 @@ pub(crate) async fn catch_up(cx: &mut Context<'_>, last: bool) -> Result<(), Ans
             again.statement
         ));
     }
-    let (watches, checked) = (watches_ending_here(cx.pass), cx.watcher.checked.len());
+    let (watches, checked) = (watches_due(cx.pass), cx.watcher.checked.len());
     // A copy takes long, so its driver asks for the check when the swap is near.
     if !write_watch::ends_in_swap(cx.pass) {
         check(cx).await?;

@@ -166,9 +166,17 @@ pub(super) fn watches_ending_here<'a>(pass: CurrentPass<'a>) -> Vec<&'a Watch> {
     pass.statements().into_iter().flat_map(|statement| &statement.watches).filter(|watch| watch.records).collect()
 }
 
+/// The watches whose records are dealt with before the present pass: it ends them, or checks the rows that they replay.
+pub(super) fn watches_due<'a>(pass: CurrentPass<'a>) -> Vec<&'a Watch> {
+    let (passed, last) = pass_bounds(pass);
+    let is_checked = |watch: &Watch| watch.replays_before.iter().any(|at| (passed + 1..=last).contains(at));
+    let going_on = live_watches(pass).filter(|(until, watch)| *until > last && is_checked(watch));
+    watches_ending_here(pass).into_iter().chain(going_on.map(|(_, watch)| watch)).collect()
+}
+
 /// Whether the pass is a TOI statement that needs a final replay of client writes, with a fence blocking new ones.
 pub(crate) fn needs_final_replay(pass: CurrentPass<'_>) -> bool {
-    pass.method() == Some(Method::Toi) && ends_here(pass)
+    pass.method() == Some(Method::Toi) && !watches_due(pass).is_empty()
 }
 
 /// Whether the pass has a shadow table whose driver replays client writes, and runs the row checks after that.
@@ -181,10 +189,10 @@ pub(crate) fn ends_here(pass: CurrentPass<'_>) -> bool {
     !watches_ending_here(pass).is_empty()
 }
 
-/// Lowers the fences of the watches that end with the current pass, after it has finished or failed.
+/// Lowers the fences that no later pass needs, after the current one has finished or failed.
 pub(crate) async fn lower(pass: CurrentPass<'_>, watcher: &mut Watcher) {
     let (_, last) = pass_bounds(pass);
-    for (_, watch) in all(pass.plan).filter(|(until, _)| *until <= last) {
+    for (_, watch) in all(pass.plan).filter(|(until, watch)| *until <= last || !watch.fences_throughout()) {
         watcher.fence.lower(&watch.name).await;
     }
 }
