@@ -21,6 +21,8 @@ pub enum Manner {
     SavesWholeRows,
     /// It writes the source, and what the backfill would compute from that.
     WritesBothAlike,
+    /// It stores a row's copy in the new table of a move itself.
+    CopiesRows,
 }
 
 /// Which row a round takes. The table is loaded with the even numbers.
@@ -102,6 +104,12 @@ pub const CLIENTS: &[Client] = &[
         name: "writes-both-alike",
         statements: &[("UPDATE t SET <write>, <alike> WHERE <row> -- counts as: UPDATE t SET <write> WHERE <row>", Row::Loaded)],
         manner: Manner::WritesBothAlike,
+        ..NONE
+    },
+    Client {
+        name: "copies-rows",
+        statements: &[("INSERT IGNORE INTO detail SELECT <key>, src FROM t WHERE <row> -- counts as: DO 0", Row::Loaded)],
+        manner: Manner::CopiesRows,
         ..NONE
     },
 ];

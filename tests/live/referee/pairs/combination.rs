@@ -4,7 +4,7 @@ use std::fmt;
 
 use galera_schema::sandbox::workload::Habit;
 
-use super::clients::{Client, Manner};
+use super::clients::{CLIENTS, Client, Manner};
 use super::fault::Fault;
 use super::limits::LIMITS;
 use super::migrations::{Kind, Shape};
@@ -44,9 +44,16 @@ impl Combination {
             // It would write back what the migration has changed since its read, on a single server too.
             Manner::SavesWholeRows => self.shape.kind != Kind::InPlace && !assigns_source,
             Manner::WritesBothAlike => !self.shape.alike.is_empty() && !assigns_source,
+            Manner::CopiesRows => self.shape.fills == "detail",
             _ => true,
         };
         !clash && suits_client
+    }
+
+    /// A client's row in a new table fails the tool's INSERT under `migrate` as it does in a direct run, so that client stays away.
+    pub fn through(self, door: &'static str) -> Self {
+        let stays_away = door == "migrate" && self.client.manner == Manner::CopiesRows;
+        Self { door, client: if stays_away { &CLIENTS[0] } else { self.client }, ..self }
     }
 
     pub fn case(&self, seed: u64) -> Case {
@@ -164,7 +171,7 @@ impl Combination {
             |sql: &dyn Fn(&str) -> String| children.iter().map(|it| sql(it)).collect::<Vec<_>>().join("; ");
         let mut conditions = self.all(|it| it.condition);
         // Such a client also fills the rows that a condition leaves out, and is then no longer alike.
-        if self.client.manner == Manner::WritesBothAlike {
+        if matches!(self.client.manner, Manner::WritesBothAlike | Manner::CopiesRows) {
             conditions.clear();
         }
         let condition = |word: &str| {
@@ -232,9 +239,10 @@ impl Combination {
 
     fn client_settings(&self) -> [(&'static str, String); 8] {
         let manner = self.client.manner;
-        // Two clients name a new column, which is not there from the start, or not yet on every node.
+        // Three clients name a new column or table, which is not there from the start, or not yet on every node.
         let errors = match manner {
             Manner::WritesBothAlike => [self.shape.errors, "1054"].join(" "),
+            Manner::CopiesRows => [self.shape.errors, "1146"].join(" "),
             Manner::SavesWholeRows => [self.shape.errors, "1054", self.shape.stale_errors].join(" "),
             _ => self.shape.errors.into(),
         };

@@ -42,17 +42,18 @@ pub const LIMITS: &[Limit] = &[
         }),
     },
     // "Changes rows in chunks, and the primary key is a single number: the row may be skipped, or changed twice."
-    // Where a source goes, its watch holds the keys.
+    // Where a source goes, its watch holds the keys. Under `migrate` it repairs them, if the tool comes that far.
     Limit {
         name: "key-changed-in-chunks",
         applies: |it| {
             it.client.manner == Manner::ChangesKeys
                 && it.has_numeric_key()
-                && matches!(it.shape.kind, Kind::InPlace | Kind::Fill)
+                && (matches!(it.shape.kind, Kind::InPlace | Kind::Fill)
+                    || it.shape.kind == Kind::Move && it.is_migrate())
         },
         excuses: Excuse::Row(|evidence, row| {
             let is_lost = row.column.is_none() && !row.is_surplus() && !evidence.lists("triggers write", row);
-            evidence.was_chunked && !is_lost
+            evidence.was_chunked && evidence.has_source && !is_lost
         }),
     },
     // A replay runs the table's own UPDATE triggers once more on a row that a client has written after its chunk.
@@ -101,6 +102,8 @@ pub struct Evidence<'a> {
     /// The plans in the journal.
     pub plans: &'a str,
     pub was_chunked: bool,
+    /// No statement that has run drops a source.
+    pub has_source: bool,
     /// The case's fault has ended the first command.
     pub was_stopped: bool,
     /// The keys of the rows of `t` that the client's writes change.

@@ -75,6 +75,20 @@ pub const SHAPES: &[Shape] = &[
         ..TO_CENTS
     },
     Shape {
+        name: "fill-by-generation",
+        sql: "ALTER TABLE t ADD cents BIGINT AS (src * 100) STORED; ALTER TABLE t MODIFY cents BIGINT; <drop>",
+        fills: "t.cents",
+        stale_errors: "1906",
+        ..MOVE
+    },
+    Shape {
+        name: "check-before-drop",
+        sql: "ALTER TABLE t ADD cents BIGINT; UPDATE t SET cents = src * 100; \
+              ALTER TABLE t ADD CONSTRAINT filled CHECK (cents IS NOT NULL); <drop>",
+        errors: "1054 4025",
+        ..TO_CENTS
+    },
+    Shape {
         name: "padded-default",
         sql: "ALTER TABLE t ADD token BINARY(16) NOT NULL DEFAULT ''; UPDATE t SET token = UNHEX(MD5(src))<where>; <drop>",
         fills: "t.token",
@@ -212,6 +226,16 @@ pub const SHAPES: &[Shape] = &[
         fills: "t.cents t.twice",
         write: "name = CONCAT(name, '.')",
         errors: "1048 1364",
+        ..DEFINITION
+    },
+    Shape {
+        name: "fill-two",
+        sql: "ALTER TABLE t ADD cents BIGINT, ADD twice BIGINT; UPDATE t SET cents = src * 100, twice = qty * 2<where>",
+        kind: Kind::Fill,
+        fills: "t.cents t.twice",
+        // Only one of the two.
+        alike: "cents = src * 100",
+        write: "name = CONCAT(name, '.')",
         ..DEFINITION
     },
     Shape { name: "purge", sql: "DELETE FROM t WHERE src > 40<and>", ..IN_PLACE },

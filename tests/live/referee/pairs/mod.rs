@@ -15,19 +15,20 @@ mod settings;
 mod traits;
 mod verdict;
 
-use self::combination::Combination;
 pub use self::draw::a_block_has_every_pair;
 pub use self::verdict::play;
 use super::case::Case;
 
 pub fn case(seed: u64) -> Case {
-    draw::combination(seed).case(seed)
+    let drawn = draw::combination(seed);
+    let door = drawn.door;
+    drawn.through(door).case(seed)
 }
 
 pub fn case_through_apply(seed: u64) -> Case {
-    Combination { door: "apply", ..draw::combination(seed) }.case(seed)
+    draw::combination(seed).through("apply").case(seed)
 }
 
 pub fn case_through_migrate(seed: u64) -> Case {
-    Combination { door: "migrate", ..draw::combination(seed) }.case(seed)
+    draw::combination(seed).through("migrate").case(seed)
 }

@@ -139,6 +139,11 @@ impl Attempt {
         self.ran.code != 0 && self.says(&format!("{RECOMPUTE}@"))
     }
 
+    /// `resume` has closed a run of `migrate` that needs this answer.
+    pub fn leaves_question_to_tool(&self) -> bool {
+        self.is("resume") && self.says("Start the migration tool again.")
+    }
+
     /// `migrate` has stopped the tool before a statement that would lose what clients have written.
     pub fn has_found_writes(&self) -> bool {
         self.ran.code != 0 && ["[copied-meanwhile]", "[foreign-key-gap]"].iter().any(|code| self.says(code))
@@ -157,6 +162,7 @@ impl Attempt {
             // `resume` finishes one statement, and the tool must send the others.
             0 if under_migrate && self.is("resume") => Some(first.to_vec()),
             0 => None,
+            _ if self.leaves_question_to_tool() => Some(first.to_vec()),
             _ if self.asks() => words(&format!("resume --yes {RECOMPUTE}")),
             _ if self.asks_tool() => {
                 let answer = RECOMPUTE.split(' ').map(String::from);

@@ -203,7 +203,7 @@ impl Hearing<'_> {
     /// Whether a command that another has followed was right to end as it did.
     fn may_end_so(&self, attempt: &Attempt) -> bool {
         let after_fault = self.story.attempts[0].was_hit;
-        if attempt.asks_tool() {
+        if attempt.asks_tool() || attempt.leaves_question_to_tool() {
             // A kill takes the fingerprints of a fill along.
             return after_fault || self.case.get("may ask").is_some();
         }
@@ -232,15 +232,27 @@ impl Hearing<'_> {
         if found.is_empty() || found.iter().any(|text| !text.starts_with("rows of ")) {
             return Ok(Findings { faults: found, ..Findings::default() });
         }
+        let rows = ours.differences(&twins.iter().map(|twin| &twin.snapshot).collect::<Vec<_>>());
+        self.excuse(rows, !["DROP src", "DROP old_src", "DROP TABLE"].iter().any(|drop| migration.contains(drop))).await
+    }
+
+    /// Sorts the differing rows into those that a limit excuses, and faults.
+    async fn excuse(&self, rows: Vec<Difference>, has_source: bool) -> Result<Findings, Trouble> {
         let (untouched, written) = (self.twin("", "", "").await?, self.twin("", &self.writes(), "").await?);
         let written = written.zip(untouched).map(|(written, untouched)| written.differences(&[&untouched]));
         let written = written.into_iter().flatten().filter(|row| row.table == "t").map(|row| row.key).collect();
         let was_stopped = self.story.attempts[0].was_hit;
-        let evidence =
-            Evidence { case: self.case, plans: self.plans, was_chunked: self.was_chunked, was_stopped, written };
+        let evidence = Evidence {
+            case: self.case,
+            plans: self.plans,
+            was_chunked: self.was_chunked,
+            has_source,
+            was_stopped,
+            written,
+        };
 
         let (mut limits, mut unexcused) = (BTreeSet::new(), Vec::new());
-        for row in ours.differences(&twins.iter().map(|twin| &twin.snapshot).collect::<Vec<_>>()) {
+        for row in rows {
             match evidence.excuse(&row) {
                 Some(limit) => drop(limits.insert(limit)),
                 None => unexcused.push(row),
@@ -263,11 +275,12 @@ impl Hearing<'_> {
         let mut rows = ours.differences(&twins.iter().collect::<Vec<_>>());
         rows.retain(|row| row.table == "t" && !row.is_in(&filled));
 
-        let mut faults = summary(&rows);
+        let Findings { mut faults, limits } =
+            if rows.is_empty() { Findings::default() } else { self.excuse(rows, true).await? };
         faults.extend(twins.is_empty().then(|| "definition of t: no statement leaves these columns".into()));
         let triggers = ours.names().filter(|name| name.starts_with("trigger galera_schema_"));
         faults.extend(triggers.map(|name| format!("definition of {name}: it is left over")));
-        Ok(Findings { faults, ..Findings::default() })
+        Ok(Findings { faults, limits })
     }
 
     fn writes(&self) -> String {
