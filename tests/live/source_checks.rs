@@ -22,6 +22,7 @@ pub fn tests() -> Vec<Test> {
         test!(Full, the_columns_beside_a_clients_value_are_filled),
         test!(Full, a_move_goes_around_the_rows_that_clients_have_copied),
         test!(Full, a_replay_comes_before_a_new_constraint),
+        test!(Full, a_unique_value_may_pass_from_one_row_to_another),
         test!(Full, a_cascade_into_the_source_is_replayed),
         test!(Full, moved_columns_are_computed_again_in_both_directions),
         test!(Full, a_clients_write_to_the_new_table_is_kept),
@@ -273,6 +274,21 @@ async fn a_replay_comes_before_a_new_constraint() -> Outcome {
     let writes = "INSERT INTO t (id, total) VALUES ('a', 1000), ('b', 2000)";
     written_during_a_stop(&sandbox, "sc_unique", sql, writes).await?;
     assert_eq!(cents(&sandbox, "sc_unique", "'a', 'b'").await, "100000,200000");
+    Ok(())
+}
+
+async fn a_unique_value_may_pass_from_one_row_to_another() -> Outcome {
+    let sandbox = shared().await;
+    loaded(&sandbox, "sc_passed", ORDERS).await;
+    let run = held(quick_config(&sandbox).path(), "sc_passed", &[], &TO_CENTS.replace("INT", "INT UNIQUE"));
+    let writes = "UPDATE t SET total = 1000 WHERE id = '3'; UPDATE t SET total = total + 1 WHERE id IN ('1', '2'); \
+                  UPDATE t SET total = 9.005 WHERE id = '8'";
+    sandbox.nodes()[1].execute_in("sc_passed", writes).await?;
+    stops(&sandbox, run, &["Duplicate entry '901'", "in the row id = 0x38"]);
+    assert_eq!(cents(&sandbox, "sc_passed", "'1', '2', '3'").await, "201,301,100000");
+    sandbox.nodes()[1].execute_in("sc_passed", "UPDATE t SET total = 2000 WHERE id = '8'").await?;
+    assert_eq!(resumed(&sandbox, &[]).0, 0);
+    assert_eq!(cents(&sandbox, "sc_passed", "'8'").await, "200000");
     Ok(())
 }
 

@@ -16,6 +16,8 @@ use crate::engine::apply::backfill::{Retries, commit, is_lock_conflict, is_too_l
 use crate::engine::apply::context::Context;
 use crate::engine::apply::context::fence::Fence;
 use crate::plan::WatchRecord;
+use crate::report::one_line;
+use crate::server_error::DUP_ENTRY;
 use crate::sql::quote_name;
 
 enum Attempt {
@@ -39,6 +41,8 @@ struct Judged {
 impl Replayer<'_> {
     pub(super) async fn in_batches(&mut self, cx: &mut Context<'_>, rows: Vec<Row>) -> Result<(), ClusterError> {
         let (mut rows, mut size, mut retries) = (VecDeque::from(rows), self.batch_size, Retries::default());
+        // How many rows have gone to the end of the queue since the last commit.
+        let mut postponed = 0;
         while !rows.is_empty() {
             let mut batch = Vec::from_iter(rows.drain(..size.min(rows.len())));
             let attempt = self.attempt(&cx.watcher.fence, &batch).await;
@@ -49,7 +53,7 @@ impl Replayer<'_> {
                 Ok(Attempt::Committed) => {
                     self.findings.replayed += batch.len() as u64;
                     self.note_replayed(&Vec::from_iter(batch.drain(..).map(|row| row.key))).await?;
-                    (size, retries) = (self.batch_size.min(2 * size), Retries::default());
+                    (size, retries, postponed) = (self.batch_size.min(2 * size), Retries::default(), 0);
                 }
                 Ok(Attempt::Judged(judged)) => {
                     let gaps = judged.iter().filter(|it| it.verdict == Verdict::Keep && it.has_gap);
@@ -62,12 +66,31 @@ impl Replayer<'_> {
                     size = batch.len().div_ceil(2);
                     retries.back_off().await;
                 }
-                Err(error) => return Err(error),
+                Err(error) if error.code().is_none() || is_lock_conflict(&error) => return Err(error),
+                Err(_) if batch.len() > 1 => size = batch.len().div_ceil(2),
+                // A row that is yet to be replayed may still hold the unique value that this one gets.
+                Err(error) if error.code() == Some(DUP_ENTRY) && postponed < rows.len() => {
+                    postponed += 1;
+                    rows.extend(batch.drain(..));
+                }
+                Err(error) => return Err(self.with_key_of(&batch, error).await),
             }
             batch.into_iter().rev().for_each(|row| rows.push_front(row));
             self.throttle.wait_for_nodes(cx).await;
         }
         Ok(())
+    }
+
+    /// Adds to the server's message the key of the row on which the backfill has failed.
+    async fn with_key_of(&mut self, batch: &[Row], mut error: ClusterError) -> ClusterError {
+        let keys = Vec::from_iter(batch.iter().map(|row| row.key.clone()));
+        let found = self.cells.read(&mut self.open.session, &keys).await.unwrap_or_default();
+        let shown =
+            found.into_values().map(|values| values.shown_key).chain(keys.iter().map(|key| key.join(", "))).next();
+        if let (ClusterError::Server { message, .. }, Some(key)) = (&mut error, shown) {
+            *message = format!("{message} (in the row {})", one_line(&key));
+        }
+        error
     }
 
     /// Leaves the transaction open unless it has committed.
