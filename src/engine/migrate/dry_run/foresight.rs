@@ -104,7 +104,8 @@ impl<'a> Foresight<'a> {
     ) -> Result<Plan, Failure> {
         let id = statement_id(session.default_database(), sql, dialect);
         loop {
-            let Planned { plan, findings, profile } = self.plan(session, (sql, dialect), None, &care.watches).await?;
+            let Planned { plan, findings, profile, .. } =
+                self.plan(session, (sql, dialect), None, &care.watches).await?;
             let plan = plan.into_shown();
             let mut shown = plan.clone();
             // A sample may have lost all its rows while the real table keeps some.
