@@ -1,9 +1,10 @@
 //! From settings to a session with a node.
 
 use std::fmt::Debug;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use futures_util::future::BoxFuture;
+use tokio::time::Instant;
 
 use super::login::{Credentials, Login};
 use super::missing_grant::quoted_account;
@@ -58,6 +59,8 @@ pub struct Connector {
     progress: Option<Arc<dyn Progress>>,
     pool: Pool,
     pub(crate) sql_log: SqlLog,
+    /// When a look has last found that no client uses streaming replication.
+    pub(super) no_streaming_at: Arc<Mutex<Option<Instant>>>,
 }
 
 impl Connector {
@@ -80,6 +83,7 @@ impl Connector {
             progress: None,
             pool: Pool::default(),
             sql_log: SqlLog::default(),
+            no_streaming_at: Arc::default(),
         })
     }
 
@@ -93,6 +97,7 @@ impl Connector {
             credentials: Credentials { user, password: None, origin, tls },
             read_only: false,
             pool: Pool::default(),
+            no_streaming_at: Arc::default(),
             ..self.clone()
         }
     }

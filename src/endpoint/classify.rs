@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use super::parsed;
 use crate::ddl::ast::{Body, Class, Kind, ObjectName, Statement};
-use crate::dml::{self, Name, SessionUse, Verb};
+use crate::dml::{Name, SessionUse, Verb};
 use crate::sql::{self, Dialect, Function, ProgramStatement, TokenKind};
 use crate::wire::Message;
 
@@ -152,7 +153,7 @@ pub(super) fn turns_autocommit_on(text: &str, dialect: Dialect) -> bool {
 /// The tables of an UPDATE, a DELETE or an INSERT .. SELECT that needs at most the user variables of its session, and leaves
 /// it nothing.
 fn bulk_change_tables(text: &str, dialect: Dialect) -> Option<Vec<Name>> {
-    let change = dml::change(text, dialect)?;
+    let change = parsed::change(text, dialect)?;
     let many = matches!(change.verb, Verb::Update | Verb::Delete) || change.divisible.is_ok();
     let is_own = |token: &sql::Token| {
         token.is_punct(b'?')

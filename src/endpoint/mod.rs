@@ -9,6 +9,7 @@ mod bound_values;
 mod classify;
 mod client;
 mod dry_run;
+mod parsed;
 pub(crate) mod replay;
 mod response;
 mod retry;

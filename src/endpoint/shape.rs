@@ -1,8 +1,9 @@
 //! What the text of a row change says about how many rows it can change.
 
+use super::parsed;
 use super::sizes::TableSize;
 use crate::ddl::ast::Kind;
-use crate::dml::{self, Clauses, Name, SessionUse, Verb};
+use crate::dml::{Clauses, Name, SessionUse, Verb};
 use crate::sql::{self, Dialect, Lexer, Parentheses, Token, TokenKind};
 
 /// Which rows a statement changes.
@@ -37,7 +38,7 @@ impl Shape {
         let short = &*sql::abridged(text, dialect);
         let tokens = sql::tokens(short, dialect);
         let returns_rows = tokens.iter().any(|token| token.is_word(short, "RETURNING"));
-        let Some(change) = dml::change(short, dialect) else {
+        let Some(change) = parsed::change(short, dialect) else {
             let is_program = crate::ddl::parse(short, dialect).kind != Kind::Dml;
             let extent = if is_program { Extent::Program } else { Extent::Unknown };
             let changed = Vec::from_iter(loaded_table(short, dialect, &tokens));

@@ -3,6 +3,7 @@
 //! No session can read another's settings, but each node keeps the fragments of open transactions in a table. The IST
 //! barrier is streamed too, and must not count.
 
+use std::sync::PoisonError;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
@@ -68,8 +69,13 @@ pub(crate) async fn read_log(observer: &mut Session) -> Result<Log, ClusterError
 }
 
 /// Whether clients are streaming now. It takes up to [`FRESH_WRITE_WINDOW`] where the log has just been written.
+///
+/// Under `migrate`, the barrier of one statement hides the log from the plan of the next. A recent look then still holds, as it
+/// does for the later statements of one run.
 pub(crate) async fn is_in_use(connector: &Connector) -> bool {
-    let began = Instant::now();
+    let last_look = || connector.no_streaming_at.lock().unwrap_or_else(PoisonError::into_inner);
+    let (began, has_recent_look) =
+        (Instant::now(), last_look().is_some_and(|at| at.elapsed() < RECENT_STREAMING_WINDOW));
     loop {
         let watched = began.elapsed();
         // The preflight reports a node that does not answer.
@@ -77,8 +83,12 @@ pub(crate) async fn is_in_use(connector: &Connector) -> bool {
             Vec::from_iter(connector.observe_all(async |session| read_log(session).await).await.into_iter().flatten());
         match sign_of_streaming(&logs, watched) {
             Sign::Streamed(_) => return true,
+            Sign::Unclear(_) if has_recent_look => return false,
             Sign::Unclear(age) if age < FRESH_WRITE_WINDOW => sleep(Duration::from_millis(100)).await,
-            Sign::Unclear(_) | Sign::None => return false,
+            Sign::Unclear(_) | Sign::None => {
+                *last_look() = Some(Instant::now());
+                return false;
+            }
         }
     }
 }

@@ -15,7 +15,7 @@ use crate::dml::SessionUse;
 use crate::endpoint::backend::Reply;
 use crate::endpoint::classify::Intent;
 use crate::endpoint::transaction::End;
-use crate::endpoint::{Announced, Announcement, Committed, Request, Turn, digest};
+use crate::endpoint::{Announced, Announcement, Committed, Request, Turn, digest, parsed};
 use crate::plan::past::SentKind;
 use crate::sql::{abridged, tokens};
 use crate::usage::shape_of;
@@ -97,9 +97,7 @@ impl Client {
     ) -> io::Result<Option<Reply>> {
         let short = abridged(text, self.dialect);
         let Some(has_values) = self.announcements.count(&shape_of(&short, self.dialect)) else { return Ok(None) };
-        if crate::ddl::parse(&short, self.dialect).kind != Kind::Dml
-            || crate::dml::change(&short, self.dialect).is_none()
-        {
+        if crate::ddl::parse(&short, self.dialect).kind != Kind::Dml || parsed::change(&short, self.dialect).is_none() {
             return Ok(self.tell_sources(Announcement::Unreadable).await);
         }
         let may_replay = has_values

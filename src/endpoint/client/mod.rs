@@ -28,7 +28,7 @@ use super::classify::{Intent, Prepared, PreparedText, classify, may_hold_ddl, ma
 use super::response::{Form, Kind, MORE_RESULTS, Response};
 use super::shape::{Extent, Shape};
 use super::transaction::{End, Handling, Transaction};
-use super::{Change, EndpointState, Lock, Registration, Request, Trial, Waiting, dry_run};
+use super::{Change, EndpointState, Lock, Registration, Request, Trial, Waiting, dry_run, parsed};
 use crate::ddl::ast::ObjectName;
 use crate::dml::{Name, SessionUse, with_row_count};
 use crate::plan::{OWN_SESSION_VARIABLE, is_unreplicated, locked_tables};
@@ -497,7 +497,7 @@ impl Client {
         if names.is_empty() || !matches!(asked, Intent::Rows | Intent::Bulk(_)) {
             return Vec::new();
         }
-        let changed = crate::dml::change(text, self.dialect).map(|change| change.changed).unwrap_or_default();
+        let changed = parsed::change(text, self.dialect).map(|change| change.changed).unwrap_or_default();
         changed.into_iter().filter(|(_, table)| names.contains(&table.to_lowercase())).collect()
     }
 

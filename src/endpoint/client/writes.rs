@@ -8,12 +8,12 @@ use tokio::time::timeout;
 
 use super::Client;
 use crate::ddl::ast::{Class, Kind};
-use crate::dml::{self, Change, Clauses, SessionUse, Verb};
+use crate::dml::{Change, Clauses, SessionUse, Verb};
 use crate::endpoint::backend::Reply;
 use crate::endpoint::classify::Intent;
 use crate::endpoint::replay::{Answer, Doubt, MemoryIndex, Ran, Verdict, Write};
 use crate::endpoint::transaction::End;
-use crate::endpoint::{Repetition, Request, Trial, Waiting, digest};
+use crate::endpoint::{Repetition, Request, Trial, Waiting, digest, parsed};
 use crate::server_error;
 use crate::sql::{self, Dialect, TokenKind, has_secret_keyword};
 
@@ -93,7 +93,7 @@ impl Client {
         let Some(inner) = self.row_change_in(text, asked).await?.filter(|_| self.looks_at_writes()) else {
             return Ok(None);
         };
-        let change = dml::change(&inner, self.dialect);
+        let change = parsed::change(&inner, self.dialect);
         let changed = change.as_ref().map(|change| change.changed.as_slice()).unwrap_or_default();
         for (database, table) in changed {
             if self.may_have_temporary_tables && self.is_temporary_table(database.as_deref(), table).await? {
@@ -275,7 +275,7 @@ impl Client {
 }
 
 fn changed_tables(text: &str, dialect: Dialect) -> Vec<String> {
-    let changed = dml::change(text, dialect).map(|change| change.changed).unwrap_or_default();
+    let changed = parsed::change(text, dialect).map(|change| change.changed).unwrap_or_default();
     changed.into_iter().map(|(_, table)| table.to_lowercase()).collect()
 }
 
@@ -333,7 +333,7 @@ mod tests {
             ("INSERT INTO t SELECT 1", true),
             ("DELETE FROM t LIMIT 1", true),
         ] {
-            assert_eq!(reads_rows(text, &dml::change(text, dialect).unwrap(), dialect), reads, "{text}");
+            assert_eq!(reads_rows(text, &parsed::change(text, dialect).unwrap(), dialect), reads, "{text}");
         }
     }
 
