@@ -8,7 +8,7 @@ use crate::config::Settings;
 use crate::engine::apply::context::fence::Fence;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::sender::Sender;
-use crate::engine::apply::watch::write_watch::empty_sql_mode_setup;
+use crate::engine::apply::step::guards::empty_sql_mode_setup;
 use crate::ordering::NodeDdl;
 use crate::plan::Strategy;
 use crate::plan::Watch;

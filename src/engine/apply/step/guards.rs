@@ -20,6 +20,11 @@ use crate::plan::{GUARD_PREFIX, GuardObject, Plan, TableGuards};
 use crate::run::{Answer, Direction, Fault, FaultKind, State};
 use crate::sql::SessionSetup;
 
+/// Watch triggers are created with an empty `sql_mode`, because their literals are as SHOW CREATE TABLE prints them.
+pub(crate) fn empty_sql_mode_setup() -> SessionSetup {
+    SessionSetup::NONE.set("sql_mode = ''")
+}
+
 /// The interval for polling transactions that began before the guards existed.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 

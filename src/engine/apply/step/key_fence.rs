@@ -6,7 +6,6 @@ use crate::engine::apply::context::Context;
 use crate::engine::apply::step::guards;
 use crate::engine::apply::trigger_cache;
 use crate::plan::{KeyFence, PlannedStatement};
-use crate::sql::SessionSetup;
 
 fn of(statement: &PlannedStatement) -> Option<&KeyFence> {
     statement.rows()?.key_fence.as_ref()
@@ -19,7 +18,7 @@ pub(crate) async fn raise(cx: &mut Context<'_>, statement: &PlannedStatement) ->
     cx.watcher.made.insert(fence.name.clone());
     cx.watcher.fence.hold_key(&cx.nodes, fence).await?;
     cx.watcher.fence.set_aside(&mut cx.request.aside);
-    guards::add_missing(cx, &fence.triggers, &SessionSetup::NONE.set("sql_mode = ''")).await?;
+    guards::add_missing(cx, &fence.triggers, &guards::empty_sql_mode_setup()).await?;
     trigger_cache::reload(cx, &fence.table).await;
     // The chunks must see what other nodes wrote before they had the triggers.
     cx.nodes.writer_observer().await?.query("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1").await.map(drop)

@@ -15,12 +15,7 @@ use crate::engine::shadow_table::own_triggers::list_triggers;
 use crate::plan::{GuardObject, Method, RecordTable, Replay, WRITTEN_KEYS_TABLE, Watch, WatchRecord};
 use crate::run::Answer;
 use crate::server_error;
-use crate::sql::{SessionSetup, TableName};
-
-/// Watch triggers are created with an empty `sql_mode`, because their literals are as SHOW CREATE TABLE prints them.
-pub(crate) fn empty_sql_mode_setup() -> SessionSetup {
-    SessionSetup::NONE.set("sql_mode = ''")
-}
+use crate::sql::TableName;
 
 /// Before a pass: drops the triggers of watches that have ended, and creates those that begin. `has_begun`: an earlier process has
 /// changed rows in this pass, under these watches.
@@ -112,7 +107,7 @@ fn planned_triggers(cx: &Context<'_>, watch: &Watch) -> Vec<GuardObject> {
 }
 
 async fn add_missing(cx: &mut Context<'_>, watch: &Watch) -> Result<(), ClusterError> {
-    guards::add_missing(cx, &planned_triggers(cx, watch), &empty_sql_mode_setup()).await
+    guards::add_missing(cx, &planned_triggers(cx, watch), &guards::empty_sql_mode_setup()).await
 }
 
 /// Puts the triggers back on the watched table as they were planned. One that is in its place is replaced without a gap.
