@@ -42,7 +42,10 @@ impl Combination {
         let assigns_source = one.assigns_source || other.assigns_source;
         let suits_client = match self.client.manner {
             // It would write back what the migration has changed since its read, on a single server too.
-            Manner::SavesWholeRows => self.shape.kind != Kind::InPlace && !assigns_source,
+            Manner::SavesWholeRows => {
+                let is_unwatched_fill = self.shape.kind == Kind::Fill && !self.shape.sql.contains("NOT NULL");
+                self.shape.kind != Kind::InPlace && !is_unwatched_fill && !assigns_source
+            }
             Manner::WritesBothAlike => !self.shape.alike.is_empty() && !assigns_source,
             Manner::CopiesRows => self.shape.fills == "detail",
             _ => true,
