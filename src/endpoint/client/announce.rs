@@ -97,7 +97,10 @@ impl Client {
     ) -> io::Result<Option<Reply>> {
         let short = abridged(text, self.dialect);
         let Some(has_values) = self.announcements.count(&shape_of(&short, self.dialect)) else { return Ok(None) };
-        if crate::ddl::parse(&short, self.dialect).kind != Kind::Dml || parsed::change(&short, self.dialect).is_none() {
+        let tree = crate::ddl::parse(&short, self.dialect);
+        // SET STATEMENT changes nothing about what a statement reads. Its text is then shorter, which rules out a replay.
+        let short = if tree.set_statement.is_empty() { &*short } else { tree.span.of(&short) };
+        if tree.kind != Kind::Dml || parsed::change(short, self.dialect).is_none() {
             return Ok(self.tell_sources(Announcement::Unreadable).await);
         }
         let may_replay = has_values
@@ -109,7 +112,7 @@ impl Client {
             Some(home) => home.to_owned(),
             None => self.database().await?,
         };
-        let statement = self.announced(short.into_owned(), SentKind::Rows, Some(database), may_replay);
+        let statement = self.announced(short.to_owned(), SentKind::Rows, Some(database), may_replay);
         let digest = statement.digest.clone();
         let answer = self.tell_sources(Announcement::Statement(statement)).await;
         if answer.as_ref().is_some_and(|answer| answer.error.is_none()) {

@@ -59,9 +59,10 @@ impl Client {
         }
     }
 
-    /// Whether row changes are still looked at one by one. None may pass unseen while there are stranded rows.
+    /// Whether row changes are still looked at one by one. None may pass unseen while rows could be changed twice.
     fn looks_at_writes(&self) -> bool {
-        self.writes.count < MAX_RECORDED_WRITES || !self.shared.replay().stranded.is_empty()
+        let replay = self.shared.replay();
+        self.writes.count < MAX_RECORDED_WRITES || !replay.stranded.is_empty() || replay.skips_other_values()
     }
 
     /// Notes what a statement reads and writes.
@@ -106,7 +107,8 @@ impl Client {
         let database = self.database().await?;
         // A password can be guessed from its digest.
         let digest = digest(&inner, self.dialect, if has_secret_keyword(&inner) { &[] } else { values });
-        let verdict = self.shared.replay().verdict(&database, &digest);
+        let tables = Vec::from_iter(changed.iter().map(|(_, table)| table.to_lowercase()));
+        let verdict = self.shared.replay().verdict_on_write(&database, &digest, &tables);
         let doubt = match () {
             () if self.writes.count == MAX_RECORDED_WRITES => Some(Doubt::LastRecorded),
             () if sets_variables(&inner, asked, self.dialect) => Some(Doubt::NeedsResult),
@@ -114,7 +116,7 @@ impl Client {
         };
         let write = Write {
             database,
-            tables: changed.iter().map(|(_, table)| table.to_lowercase()).collect(),
+            tables,
             digest: Some(digest),
             reads_rows: change.as_ref().is_none_or(|change| reads_rows(&inner, change, self.dialect)),
             doubt,
@@ -137,7 +139,9 @@ impl Client {
             // The journal knows a statement that the engine has run by its text alone.
             let of_text = digest(bound, self.dialect, &[]);
             let verdict = self.shared.replay().verdict(&expected.write.database, &of_text);
-            if expected.verdict == Verdict::New && verdict != Verdict::New {
+            if matches!(expected.verdict, Verdict::New | Verdict::InDoubt(_, Doubt::OtherValues))
+                && verdict != Verdict::New
+            {
                 (expected.write.digest, expected.verdict) = (Some(of_text), verdict);
             }
             Expected { text: bound.to_owned(), ..expected }

@@ -47,12 +47,14 @@ pub enum Doubt {
     Unconfirmed,
     /// It is the last of its session that was recorded.
     LastRecorded,
+    /// It has not come again, but a new row change of its table has, before the statement whose question stopped the tool.
+    OtherValues,
 }
 
 impl Doubt {
     /// Whether one answer holds for all statements that have this doubt.
     pub(super) fn shares_one_answer(self) -> bool {
-        matches!(self, Self::OtherCommand | Self::SchemaChanged | Self::TableRecreated)
+        matches!(self, Self::OtherCommand | Self::SchemaChanged | Self::TableRecreated | Self::OtherValues)
     }
 }
 

@@ -22,6 +22,8 @@
 //! | the tool needs its result | a `CALL` that returned rows, `RETURNING`, a statement that sets variables |
 //! | `migrate` was killed while it committed | look at the rows before you answer |
 //!
+//! It also asks if its own question has stopped the tool, and a table of the pending step now gets a row change with other values.
+//!
 //! A schema change that the server would reject now is skipped without a question. After a cleanup by hand, the schema changes of
 //! the failed step run again if the server accepts them.
 //!
@@ -108,6 +110,8 @@ struct Sequence {
     passed: BTreeSet<usize>,
     /// The tool has sent a new statement where a completed one, or the one that it stopped at, was expected.
     has_diverged: bool,
+    /// The answer to [`Doubt::OtherValues`].
+    on_other_values: Option<Answer>,
 }
 
 impl Sequence {
@@ -183,6 +187,29 @@ impl Sequence {
         Some(Verdict::InDoubt(place, doubt))
     }
 
+    /// The verdict on a new row change of these tables. After a question of `migrate`, the tool begins its step again although all
+    /// of it up to there has run. A loop then reads what it has written, and sends other values.
+    fn verdict_on_new_write(&self, memory: usize, tables: &[String], queried: &Queried) -> Option<Verdict> {
+        self.memory.stop.as_ref().filter(|stop| stop.needs_consent && self.memory.is_own)?;
+        let noted = self.followed_by_note(queried);
+        let is_pending = |(at, one): &(usize, &Completed)| {
+            let is_data = |write: &Write| {
+                write.tables.iter().any(|table| tables.contains(table)) && !self.is_bookkeeping(write, queried)
+            };
+            one.digest.is_some()
+                && !one.undone
+                && !one.is_after_stop
+                && !noted[*at]
+                && one.write.as_ref().is_some_and(is_data)
+        };
+        let place = MemoryIndex { memory, at: self.memory.completed.iter().enumerate().find(is_pending)?.0 };
+        match self.on_other_values {
+            None => Some(Verdict::InDoubt(place, Doubt::OtherValues)),
+            Some(Answer::PassOver) => Some(Verdict::Done(place)),
+            Some(Answer::RunAgain) => None,
+        }
+    }
+
     /// A new statement has run. Once the tool is beyond the place where it stopped, nothing is a repetition.
     fn note_new_statement(&mut self, digest: &str, is_schema: bool, queried: &Queried) {
         let is_behind = self.is_behind(queried);
@@ -219,7 +246,8 @@ pub(crate) struct Replay {
 
 impl Replay {
     pub(crate) fn load(&mut self, memories: BTreeMap<String, Vec<Memory>>) {
-        let sequence = |memory| Sequence { memory, passed: BTreeSet::new(), has_diverged: false };
+        let sequence =
+            |memory| Sequence { memory, passed: BTreeSet::new(), has_diverged: false, on_other_values: None };
         self.sequences =
             memories.into_iter().map(|(name, all)| (name, all.into_iter().map(sequence).collect())).collect();
         self.queried.is_complete = false;
@@ -266,6 +294,24 @@ impl Replay {
         found.unwrap_or(Verdict::New)
     }
 
+    /// As [`Self::verdict`], for a row change of these tables.
+    pub(crate) fn verdict_on_write(&self, database: &str, digest: &str, tables: &[String]) -> Verdict {
+        let mut sequences = self.sequences.get(database).into_iter().flatten().enumerate();
+        let is_stop = |sequence: &Sequence| sequence.memory.stop.as_ref().is_some_and(|stop| stop.digest == digest);
+        match self.verdict(database, digest) {
+            Verdict::New if !self.own_sequences(database).any(is_stop) => sequences
+                .find_map(|(at, it)| it.verdict_on_new_write(at, tables, &self.queried))
+                .unwrap_or(Verdict::New),
+            verdict => verdict,
+        }
+    }
+
+    /// Whether row changes with other values are being skipped, however many they are.
+    pub(crate) fn skips_other_values(&self) -> bool {
+        let is_open = |it: &Sequence| it.memory.completed.iter().any(|one| one.digest.is_some());
+        self.sequences.values().flatten().any(|it| it.on_other_values == Some(Answer::PassOver) && is_open(it))
+    }
+
     fn sequence(&mut self, database: &str, place: MemoryIndex) -> Option<&mut Sequence> {
         self.sequences.get_mut(database)?.get_mut(place.memory)
     }
@@ -292,6 +338,7 @@ impl Replay {
 
     /// A statement with this verdict has run.
     pub(crate) fn note_statement_ran(&mut self, database: &str, digest: &str, verdict: Verdict, ran: Ran<'_>) {
+        let verdict = if matches!(verdict, Verdict::InDoubt(_, Doubt::OtherValues)) { Verdict::New } else { verdict };
         if let Verdict::Done(place) | Verdict::DoneIfRefused(place) | Verdict::InDoubt(place, _) = verdict {
             self.skip_completed(database, place);
         }
@@ -345,12 +392,17 @@ impl Replay {
             Doubt::TableRecreated => Some(Answer::RunAgain),
             Doubt::OtherCommand | Doubt::Diverged => Some(Answer::PassOver),
             Doubt::SchemaChanged | Doubt::NeedsResult | Doubt::Unconfirmed | Doubt::LastRecorded => None,
+            Doubt::OtherValues => None,
         }
     }
 
     /// Applies a person's answer to the other statements that have the same doubt, where it holds for them too.
     pub(crate) fn apply_answer(&mut self, database: &str, place: MemoryIndex, doubt: Doubt, answer: Answer) {
         let Some(sequence) = self.sequence(database, place).filter(|_| doubt.shares_one_answer()) else { return };
+        if doubt == Doubt::OtherValues {
+            sequence.on_other_values = Some(answer);
+            return;
+        }
         let shares_it = |one: &Completed| doubt == Doubt::OtherCommand || one.doubt == Some(doubt);
         match answer {
             Answer::RunAgain => sequence.forget(shares_it),

@@ -38,7 +38,7 @@ fn outcomes(memory: Memory, sent: &str) -> String {
     let mut replay = Replay::default();
     replay.load(BTreeMap::from([(String::new(), vec![memory])]));
     replay.note_read(["version".to_owned()]);
-    let mut outcome = |text: &str| match replay.verdict("", text) {
+    let mut outcome = |text: &str| match replay.verdict_on_write("", text, &tables(text)) {
         Verdict::Done(place) => {
             replay.skip_as_continuation("", place);
             "pass".to_owned()
@@ -71,6 +71,9 @@ fn a_second_start_runs_nothing_twice() {
         ("A UNDONE B", "A UNDONE B", "pass run pass"),
         // The step after the last note is skipped, and a later step may have the same text.
         ("t+1 A version:1 t+1 B", "t+1 B version:2 C t+1", "pass pass run run run"),
+        // After a question, a loop that has read its own writes sends other values. Those of a later step are new.
+        ("t:100 t:200 ?DROP", "t:10000 t:20000 DROP t:1", "OtherValues pass run run"),
+        ("t:100 ?DROP", "t:100 u:1 DROP", "pass run run"),
         // A mark before the step, and the mark of its failure, note nothing.
         ("version:dirty t+1 ?DROP version:failed", "version:dirty t+1 DROP", "run pass run"),
         // The tool sends its first statement at every start.

@@ -57,7 +57,7 @@ pub fn tests() -> Vec<Test> {
 }
 
 /// A configuration with a longest stall. Under the shortest ones any index is built node by node.
-fn config(sandbox: &Sandbox, max_stall: &str) -> PathBuf {
+pub fn config(sandbox: &Sandbox, max_stall: &str) -> PathBuf {
     let text = std::fs::read_to_string(sandbox.schema_toml()).unwrap();
     let path = sandbox.schema_toml().with_file_name(format!("migrate-{max_stall}.toml"));
     // A command that was just started may be reading it.

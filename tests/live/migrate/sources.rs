@@ -15,6 +15,8 @@ pub fn tests() -> Vec<Test> {
         test!(Full, a_clients_value_needs_an_answer),
         test!(Full, nulls_are_filled_before_not_null),
         test!(Quick, a_source_that_cannot_be_replayed_goes_only_if_it_is_unchanged),
+        test!(Full, a_second_read_forgets_no_write),
+        test!(Full, a_loop_does_not_run_twice_after_a_question),
         test!(Full, the_tools_own_writes_are_no_clients),
         test!(Full, a_foreign_key_comes_back_only_without_orphans),
     ]
@@ -131,6 +133,7 @@ async fn a_source_that_cannot_be_replayed_goes_only_if_it_is_unchanged() -> Resu
     for (before, removal) in [
         // An ORM's loop, which saves whole rows.
         (&["ALTER TABLE t ADD cents INT", "SELECT * FROM t", save][..], DROP),
+        (&[FILL[1], "SET STATEMENT max_statement_time = 100 FOR UPDATE t SET cents = total * 100"], DROP),
         // Alembic's batch mode.
         (&["CREATE TABLE copy LIKE t", "INSERT INTO copy SELECT * FROM t"], "DROP TABLE t"),
         (&["CREATE TABLE archive LIKE t", "INSERT INTO archive SELECT * FROM t"], "DELETE FROM t"),
@@ -161,6 +164,46 @@ async fn a_source_that_cannot_be_replayed_goes_only_if_it_is_unchanged() -> Resu
             }
         }
     }
+    Ok(())
+}
+
+async fn a_second_read_forgets_no_write() -> Result<(), Error> {
+    let sandbox = shared().await;
+    let (page, write) = ("SELECT id, total FROM t WHERE cents IS NULL LIMIT 2", "UPDATE t SET total = 7 WHERE id = 1");
+    let first_page = [FILL[0], FILL[1], page, "UPDATE t SET cents = 200 WHERE id = 2"];
+    anew(&sandbox, "src_paged").await?;
+    let deploy = Deploy::start(&sandbox, "src_paged", &YES);
+    let mut tool = deploy.session(&first_page).await;
+    application(&sandbox, "src_paged", write).await?;
+    send(&mut tool, &[page, "UPDATE t SET cents = 300 WHERE id = 3", "COMMIT"]).await;
+    assert!(is_asked(&mut tool, DROP).await);
+    assert_says(&deploy.exit(1), &["copied-meanwhile@"]);
+
+    let deploy = Deploy::start(&sandbox, "src_paged", &YES);
+    assert!(is_asked(&mut deploy.session(&[FILL[0], FILL[1], page]).await, DROP).await);
+    assert_says(&deploy.exit(1), &["copied-meanwhile@"]);
+    Ok(())
+}
+
+async fn a_loop_does_not_run_twice_after_a_question() -> Result<(), Error> {
+    let sandbox = shared().await;
+    let times = |factor: u32| [1, 2].map(|id| format!("UPDATE t SET total = {} WHERE id = {id}", id * factor));
+    let (first, second) = (times(100), times(10_000));
+    anew(&sandbox, "src_twice").await?;
+    let deploy = Deploy::start(&sandbox, "src_twice", &[]);
+    assert!(is_asked(&mut deploy.session(&[FILL[1], &first[0], &first[1]]).await, "ALTER TABLE t DROP n").await);
+    deploy.exit(1).expect_code(1);
+
+    let deploy = Deploy::start(&sandbox, "src_twice", &YES);
+    assert!(is_asked(&mut deploy.session(&[FILL[1]]).await, &second[0]).await);
+    assert_says(&deploy.exit(1), &["with other values", "pass-over@"]);
+
+    let deploy = Deploy::start(&sandbox, "src_twice", &["--accept", "data-loss", "--accept", "pass-over"]);
+    deploy
+        .session(&[FILL[1], &second[0], &second[1], "ALTER TABLE t DROP n", "UPDATE t SET total = 0 WHERE id = 3"])
+        .await;
+    deploy.exit(0).expect_code(0);
+    assert_eq!(value(&sandbox, "SELECT GROUP_CONCAT(total ORDER BY id) FROM src_twice.t").await?, "100,200,0");
     Ok(())
 }
 

@@ -130,15 +130,22 @@ impl Ledger {
         }
     }
 
-    /// Removes the earlier attempts at a statement that the tool sends again. What only they have read is read anew.
-    /// Returns whether one of them was done.
+    /// Removes the earlier attempts at a statement that the tool sends again. Returns whether one of them was done.
+    ///
+    /// A second read does not show that the tool does all its work again: it may read the next page, or only the rows that are
+    /// not filled yet. So the evidence stays, unless nothing can be left of the attempts.
     pub(super) fn forget_attempts_at(&mut self, sent: &Sent) -> bool {
         let is_attempt = |step: &Step| {
-            let is_read_anew = step.is_inherited && step.sent.kind != SentKind::Schema;
-            step.sent.digest == sent.digest && (is_read_anew || !step.sent.is_done)
+            let is_repeated = step.is_inherited && step.sent.kind != SentKind::Schema;
+            step.sent.digest == sent.digest && (is_repeated || !step.sent.is_done)
         };
-        let was_done = self.steps.iter().any(|step| is_attempt(step) && step.sent.is_done);
+        let has_effect = |step: &&Step| step.sent.is_done || step.sent.kind == SentKind::Query && !step.is_inherited;
+        let lasting = Vec::from_iter(self.steps.iter().filter(|step| is_attempt(step)).filter(has_effect));
+        let was_done = lasting.iter().any(|step| step.sent.is_done);
+        let mut evidence = self.evidence.clone();
+        evidence.retain(|id, _| lasting.iter().any(|step| step.reads.contains(id)));
         self.remove(is_attempt);
+        self.evidence.append(&mut evidence);
         was_done
     }
 
