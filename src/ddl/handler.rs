@@ -9,7 +9,9 @@
 
 use std::fmt;
 
-use crate::server_error::{BAD_FIELD_ERROR, BAD_NULL_ERROR, I_S_SKIPPED_TABLE, LOCK_WAIT_TIMEOUT, NO_SUCH_TABLE};
+use crate::server_error::{
+    BAD_FIELD_ERROR, BAD_NULL_ERROR, CONSTRAINT_FAILED, I_S_SKIPPED_TABLE, LOCK_WAIT_TIMEOUT, NO_SUCH_TABLE,
+};
 use crate::sql::quote_text;
 
 /// The named lock that a client takes when its cached statement is stale. A run closes the connection that holds it.
@@ -32,6 +34,9 @@ pub(crate) enum Handler<'a> {
     /// Skips the mirror's UPDATE where `session` is set and a value is NULL (error 1048). Only a replay sets that
     /// variable. It empties its columns and fills them again in one transaction, and the second write is mirrored.
     EmptiedByReplay { session: &'a str },
+    /// Skips the mirror's copy of an old row that breaks a new CHECK (error 4025), where `session` is set. In a trigger, IGNORE
+    /// does not cover that error. The replay that repairs the row comes before the chunks, and changes no key.
+    RepairedByReplay { session: &'a str },
     /// Keeps these conditions from a handler for any error in the same block.
     PassOn { conditions: &'a str },
     /// After any error: runs the `assignment`, which passes an abort on, and `then`. Those must do the work or RESIGNAL.
@@ -72,6 +77,9 @@ impl fmt::Display for Handler<'_> {
             Self::EmptiedByReplay { session } => {
                 write!(f, "{exit} {BAD_NULL_ERROR} IF {session} IS NULL THEN RESIGNAL; END IF;")
             }
+            Self::RepairedByReplay { session } => {
+                write!(f, "{exit} {CONSTRAINT_FAILED} IF {session} IS NULL THEN RESIGNAL; END IF;")
+            }
             Self::PassOn { conditions } => write!(f, "{exit} {conditions} RESIGNAL;"),
             Self::AnyError { assignment, then } => write!(f, "{exit} SQLEXCEPTION BEGIN SET {assignment}; {then} END;"),
             Self::LeaveUndone => write!(f, "{exit} SQLEXCEPTION BEGIN END;"),
@@ -109,6 +117,7 @@ mod tests {
             Handler::TableAbsent { database: Some("it's"), table: "t", then: "SET a = 1;" },
             Handler::ColumnGone { record: "" },
             Handler::EmptiedByReplay { session: "@a" },
+            Handler::RepairedByReplay { session: "@a" },
             Handler::PassOn { conditions: "1146" },
             Handler::AnyError { assignment: "a = 1", then: "RESIGNAL;" },
             Handler::LeaveUndone,

@@ -55,4 +55,4 @@ pub use statement::{Change, Verb, change};
 pub(crate) use statement::{change_among, sets_sequence};
 pub use tree::bracketed;
 pub use update::UpdateShape;
-pub(crate) use update::without_assignments;
+pub(crate) use update::{updated_rows_clause, without_assignments};

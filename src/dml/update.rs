@@ -40,13 +40,11 @@ impl UpdateShape {
             }
         }
         let (from, to) = condition_place(sql, dialect);
-        let written = if from == to { "TRUE" } else { &sql[from..to] };
         let only_where_null = match clauses.condition() {
             [column, is, null] if is.is_word(sql, "IS") && null.is_word(sql, "NULL") => Some(name(column)),
             _ => None,
         };
-        // The newline ends a trailing line comment in the condition.
-        let rows = format!("FROM {} WHERE ({written}\n)", text_of(sql, clauses.tables)?);
+        let rows = updated_rows_clause(sql, dialect)?;
         Some(Self {
             sets,
             reads: format!("SELECT {} {rows}", values.join(", ")),
@@ -55,6 +53,16 @@ impl UpdateShape {
             only_where_null: only_where_null.filter(|column| !words.contains(column)),
         })
     }
+}
+
+/// The `FROM .. WHERE ..` of the rows that an UPDATE changes. `None` for other statements.
+pub(crate) fn updated_rows_clause(sql: &str, dialect: Dialect) -> Option<String> {
+    let all = tokens(sql, dialect);
+    let clauses = Clauses::read(Verb::Update, sql, dialect, &all).filter(|_| all[0].is_word(sql, "UPDATE"))?;
+    let (from, to) = condition_place(sql, dialect);
+    let written = if from == to { "TRUE" } else { &sql[from..to] };
+    // The newline ends a trailing line comment in the condition.
+    Some(format!("FROM {} WHERE ({written}\n)", text_of(sql, clauses.tables)?))
 }
 
 /// An UPDATE without its assignments to these columns. Blanks take their place, so that the positions in the text stay valid.

@@ -204,7 +204,7 @@ pub struct RowWork {
     /// The triggers that hold a natural key if the run takes chunks after all, although the plan expects none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key_fence: Option<KeyFence>,
-    /// Where an UPDATE fills several new columns: each with the condition that no client has written it.
+    /// Where an UPDATE sets several columns: the new ones, each with the condition that no client has written it.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub unwritten: BTreeMap<String, String>,
     /// Where an INSERT moves columns into a new table: the condition that no client has stored a row's copy there.

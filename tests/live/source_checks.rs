@@ -22,6 +22,8 @@ pub fn tests() -> Vec<Test> {
         test!(Full, the_columns_beside_a_clients_value_are_filled),
         test!(Full, a_move_goes_around_the_rows_that_clients_have_copied),
         test!(Full, a_replay_comes_before_a_new_constraint),
+        test!(Full, a_replay_repairs_rows_under_the_mirror_of_a_new_check),
+        test!(Full, a_replay_comes_before_the_row_check_of_a_roll),
         test!(Full, a_unique_value_may_pass_from_one_row_to_another),
         test!(Full, a_cascade_into_the_source_is_replayed),
         test!(Full, moved_columns_are_computed_again_in_both_directions),
@@ -229,11 +231,14 @@ async fn a_clients_write_to_the_new_table_is_kept() -> Outcome {
 async fn the_columns_beside_a_clients_value_are_filled() -> Outcome {
     let sandbox = shared().await;
     let (add, fill) = ("ALTER TABLE t ADD a INT, ADD b INT, ADD c INT", "UPDATE t SET a = n, b = 2 * n, c = 3 * n");
+    // An alias, a column without its table, and an old column beside the new ones.
+    let joined = "UPDATE t x JOIN gate ON gate.id = 1 SET x.a = n, b = 2 * n, c = 3 * n, n = -n";
     let writes = "UPDATE t SET a = 0 WHERE id = 1; UPDATE t SET b = 0, c = 0 WHERE id = 2; UPDATE t SET a = 0, b = 0, c = 0 WHERE id = 3; \
                   INSERT INTO t (id, n, c) VALUES (0, 7, 0)";
     for (rows, sql, expected) in [
         (300, format!("{add}; GATE; ALTER TABLE gate COMMENT ''; {fill}"), "7 14 0,0 2 3,2 0 0,0 0 0,4 8 12"),
         (60_000, format!("{add}; GATE; {fill}"), "7 14 0,0 2 3,2 0 0,0 0 0,4 8 12"),
+        (300, format!("{add}; GATE; ALTER TABLE gate COMMENT ''; {joined}"), "7 14 0,0 2 3,2 0 0,0 0 0,4 8 12"),
         (300, format!("{add}; {fill}; GATE; ALTER TABLE t DROP n"), "7 14 0,0 2 3,2 0 0,0 0 0,4 8 12"),
     ] {
         let tables =
@@ -259,7 +264,7 @@ async fn a_move_goes_around_the_rows_that_clients_have_copied() -> Outcome {
     }
     // A duplicate that is the statement's own still fails it.
     loaded(&sandbox, "sc_around", ORDERS).await;
-    let sql = "CREATE TABLE u (id VARBINARY(9), one INT, KEY (id), UNIQUE (one)); INSERT INTO u SELECT id, 1 FROM t";
+    let sql = "CREATE TABLE u (id VARBINARY(9) PRIMARY KEY, one INT UNIQUE); INSERT INTO u SELECT id, 1 FROM t";
     let failed = schema(&sandbox, &["apply", "--yes", "--database", "sc_around", "-e", sql]);
     assert_says(&failed.expect_code(6), &["Duplicate"]);
     schema(&sandbox, &["abort", "--yes"]).expect_code(0);
@@ -274,6 +279,44 @@ async fn a_replay_comes_before_a_new_constraint() -> Outcome {
     let writes = "INSERT INTO t (id, total) VALUES ('a', 1000), ('b', 2000)";
     written_during_a_stop(&sandbox, "sc_unique", sql, writes).await?;
     assert_eq!(cents(&sandbox, "sc_unique", "'a', 'b'").await, "100000,200000");
+    Ok(())
+}
+
+async fn a_replay_repairs_rows_under_the_mirror_of_a_new_check() -> Outcome {
+    let sandbox = shared().await;
+    loaded(&sandbox, "sc_mirror", ORDERS).await;
+    let sql = "ALTER TABLE t ADD cents INT NOT NULL DEFAULT 0; UPDATE t SET cents = total * 100; \
+               ALTER TABLE t ADD CHECK (cents > 0); ALTER TABLE t DROP total";
+    let config = quick_config(&sandbox);
+    let apply = ["apply", "--yes", "--database", "sc_mirror", "--method", "shadow-table", "-e", sql];
+    let mut run = Running::start(config.path(), &apply);
+    assert!(run.until("rows_finished", 1));
+    // The client goes on until the mirror rejects its rows.
+    let (mut inserted, insert) = (0, |n: u32| format!("INSERT INTO t (id, total) VALUES ('new{n}', 1)"));
+    while sandbox.nodes()[1].execute_in("sc_mirror", &insert(inserted)).await.is_ok() {
+        inserted += 1;
+    }
+    assert_eq!(run.end(), 0);
+    assert_eq!(value(&sandbox, "SELECT COUNT(*) FROM sc_mirror.t WHERE cents = 100").await?, inserted.to_string());
+    Ok(())
+}
+
+async fn a_replay_comes_before_the_row_check_of_a_roll() -> Outcome {
+    let sandbox = shared().await;
+    loaded(
+        &sandbox,
+        "sc_narrow",
+        &format!("{ORDERS}; CREATE TABLE gate (id INT PRIMARY KEY); INSERT INTO gate VALUES (1)"),
+    )
+    .await;
+    let sql = "ALTER TABLE t ADD cents BIGINT DEFAULT -1; UPDATE t SET cents = total * 100; INSERT INTO gate VALUES (1); \
+               ALTER TABLE t MODIFY cents INT UNSIGNED; ALTER TABLE t DROP total";
+    let config = crate::migrate::config(&sandbox, "1ms");
+    let stopped = schema_with(&config, &["apply", "--yes", "--database", "sc_narrow", "-e", sql]);
+    assert_says(&stopped.expect_code(6), &["Duplicate"]);
+    sandbox.nodes()[1].execute_in("sc_narrow", "DELETE FROM gate; INSERT INTO t (id, total) VALUES ('new', 1)").await?;
+    assert_says(&schema_with(&config, &["resume", "--yes"]).expect_code(0), &["out of rotation"]);
+    assert_eq!(cents(&sandbox, "sc_narrow", "'new'").await, "100");
     Ok(())
 }
 

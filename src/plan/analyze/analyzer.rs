@@ -57,7 +57,7 @@ impl Analysis {
         self.backfill.few = change.lists || change.named.len() < 2 && adds || change.named.is_empty();
     }
 
-    fn take_protection(&mut self, Protection { watches, unwritten, uncopied, undermined }: Protection) {
+    fn take_protection(&mut self, Protection { watches, unwritten, sets_several, uncopied, undermined }: Protection) {
         self.backfill.watches = watches;
         let Some(rows) = &mut self.backfill.rows else { return };
         if let Some(table) = undermined.filter(|_| rows.parts.is_some()) {
@@ -67,7 +67,7 @@ impl Analysis {
         if let Some(parts) = &mut rows.parts {
             parts.only_where = unwritten.values().cloned().reduce(|all, next| format!("{all} AND {next}"));
         }
-        rows.unwritten = Some(unwritten).filter(|columns| columns.len() > 1).unwrap_or_default();
+        rows.unwritten = if sets_several { unwritten } else { Default::default() };
         rows.uncopied = uncopied;
     }
 }

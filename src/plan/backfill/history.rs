@@ -54,7 +54,9 @@ pub(crate) struct Protection {
     pub(crate) watches: Vec<WantedWatch>,
     /// The new columns that an UPDATE fills, each with the condition that no client has written it yet.
     pub(crate) unwritten: BTreeMap<String, String>,
-    /// The same for the row that an INSERT makes in a new table.
+    /// It has more to do in a row of which a client has written one such column.
+    pub(crate) sets_several: bool,
+    /// The condition that no client has stored the row which an INSERT makes in a new table.
     pub(crate) uncopied: Option<String>,
     /// A table that the statement reads, and that its own triggers or cascades change. Later chunks would see other rows there.
     pub(crate) undermined: Option<TableName>,
@@ -116,17 +118,19 @@ impl RowHistory {
         let parts = parts.filter(|_| undermined.is_none());
         let unwritten =
             parts.map(|it| self.unfilled.unwritten_conditions(&new, it.shown.as_deref())).unwrap_or_default();
-        let first_move = new.moved.as_ref().filter(|moved| moved.is_first && !new.footprint.runs_trigger);
+        let first_move =
+            new.moved.as_ref().filter(|moved| moved.is_first && moved.has_one_copy && !new.footprint.runs_trigger);
         let uncopied = parts.zip(first_move).map(|(parts, moved)| parts.is_not_among(&moved.copies));
 
         let removed = self.overwritten_by(&new, catalog);
         self.note_exposures(&removed, Some(&new));
         let mut watches = self.watches_before_removal(analysis.index, &removed, Some(&new));
-        watches.extend(self.watch_for_target(&new, !unwritten.is_empty()));
+        watches.extend(self.watch_for_target(&new, !unwritten.is_empty() && unwritten.len() == new.sets.len()));
         watches.extend(parts.and_then(|parts| self.watch_for_natural_key(analysis.index, parts)));
         self.unfilled.follow(&new);
+        let sets_several = new.sets.len() > 1;
         self.changes.push(new);
-        Protection { watches, unwritten, uncopied, undermined }
+        Protection { watches, unwritten, sets_several, uncopied, undermined }
     }
 
     fn row_change(&self, analysis: &Analysis, change: Option<&Change>, catalog: &Catalog) -> RowChange {

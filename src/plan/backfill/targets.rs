@@ -64,13 +64,13 @@ impl Unfilled {
         self.tables.get(table).copied()
     }
 
-    /// For each column that an UPDATE sets, the condition that it still holds its default. Without concurrent writes, every row
-    /// meets all of them. Empty unless each column has one. `shown` is the table's name or alias in the UPDATE.
+    /// For each new column that an UPDATE sets, the condition that it still holds its default. Without concurrent writes, every row
+    /// meets all of them. A column whose default cannot be told for certain has none. `shown` is the table's name or alias in the UPDATE.
     pub(super) fn unwritten_conditions(&self, change: &RowChange, shown: Option<&str>) -> BTreeMap<String, String> {
         let shown = shown.map_or_else(String::new, |shown| quote_name(shown) + ".");
         let condition = |place: ColumnName| {
             self.columns.get(&place)?.exact_unwritten_condition(&shown).map(|condition| (place.1, condition))
         };
-        change.written_columns().map(condition).collect::<Option<_>>().unwrap_or_default()
+        change.written_columns().filter_map(condition).collect()
     }
 }

@@ -221,6 +221,12 @@ impl<'t> RowSql<'t> {
         // Writing the old row first puts its key into the client's write set, so that a chunk on another node loses against it.
         // What IGNORE lets pass here is overwritten or deleted by the next statement, which is strict.
         let old_row = self.insert_row("INSERT IGNORE", "OLD");
+        let before_update = match values.after.checks != values.before.checks {
+            true => {
+                format!("BEGIN {} {in_zone}{old_row}; END", Handler::RepairedByReplay { session: OWN_SESSION_VARIABLE })
+            }
+            false => format!("{in_zone}{old_row}"),
+        };
         // The handler stands around the UPDATE alone, because it would also catch the warning 1048 of INSERT IGNORE.
         let update = format!(
             "BEGIN {} {} END",
@@ -230,7 +236,7 @@ impl<'t> RowSql<'t> {
         [
             self.write_with_lenient_retry(values, in_zone, &self.insert_row("INSERT", "NEW")),
             // The probe comes first: on a kept table this trigger still fires after the swap, when the table has other columns.
-            format!("{}; IF NOT {is_untouched} THEN {in_zone}{old_row}; {update}; END IF;", self.shadow_exists_probe()),
+            format!("{}; IF NOT {is_untouched} THEN {before_update}; {update}; END IF;", self.shadow_exists_probe()),
             format!("{in_zone}{old_row}; {in_zone}{};", self.delete_row()),
         ]
     }

@@ -17,6 +17,8 @@ pub(in crate::plan) struct ColumnMove {
     pub(in crate::plan) copies: Chunks,
     /// The target is a table of the migration's own, and was empty until now.
     pub(in crate::plan) is_first: bool,
+    /// A unique key allows a row only one copy.
+    pub(in crate::plan) has_one_copy: bool,
     /// A foreign key changes the copies when a client changes a key.
     pub(in crate::plan) follows_key: bool,
     /// The SET statements in force, and the default database.
@@ -48,6 +50,10 @@ impl ColumnMove {
             insert: ReplayedUpdate { sql: sql.clone(), parts: parts.clone() },
             copies: Chunks { table: into.clone(), key, shown: None, condition: (0, 0), ..parts.clone() },
             is_first: false,
+            has_one_copy: target
+                .keys
+                .iter()
+                .any(|key| key.kind.is_unique() && key.parts.iter().all(|part| ids.contains(&part.column))),
             follows_key: target.foreign_keys.iter().any(|key| {
                 key.on_update == ReferentialAction::Cascade && key.columns.iter().any(|column| ids.contains(column))
             }),

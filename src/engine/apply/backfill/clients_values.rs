@@ -1,9 +1,9 @@
 //! Fills around the values that clients have stored in a new column or table before the backfill came there.
 //!
-//! An UPDATE skips each row in which a client has written one of its new columns. If it has others, they are filled here, by the
+//! An UPDATE skips each row in which a client has written one of its new columns. If it sets other columns, they are filled here, by the
 //! same statement without the assignments to the client's columns. An INSERT that meets a client's row goes on without that row.
 
-use super::{dialect_of, is_lock_conflict, needs_session_state, rows_clause};
+use super::{dialect_of, needs_session_state, rows_clause};
 use crate::cluster::ClusterError;
 use crate::dml::{Chunks, without_assignments};
 use crate::engine::apply::context::migration_session::MigrationSession;
@@ -16,7 +16,7 @@ pub(super) enum Extent<'a> {
     Chunk { after: Option<&'a [String]>, last: &'a [String], is_locked: bool },
 }
 
-/// Fills the rows of which clients have written only some new columns, and returns how many it has changed. It must come before
+/// Fills the rows of which clients have written some of the columns, and returns how many it has changed. It must come before
 /// the UPDATE, in its transaction: afterwards a client's value cannot be told from a computed one.
 pub(super) async fn fill_partly_written_rows(
     plan: &Plan,
@@ -33,12 +33,7 @@ pub(super) async fn fill_partly_written_rows(
     };
     let conditions = Vec::from_iter(rows.unwritten.values().map(String::as_str)).join(", ");
     let lock = if is_locked { "" } else { " FOR UPDATE" };
-    let found = match open.query_narrowed(sql, &format!("SELECT DISTINCT {conditions} {from} AND {range}{lock}")).await
-    {
-        // The statement itself reports an error in its condition.
-        Err(error) if error.code().is_some() && !is_lock_conflict(&error) => return Ok(0),
-        found => found?,
-    };
+    let found = open.query_narrowed(sql, &format!("SELECT DISTINCT {conditions} {from} AND {range}{lock}")).await?;
     let mut patterns: Vec<Vec<bool>> =
         found.iter().map(|row| (0..rows.unwritten.len()).map(|at| row.get(at)).collect()).collect::<Result<_, _>>()?;
     patterns.retain(|is_unwritten| is_unwritten.contains(&false));

@@ -57,7 +57,7 @@ use super::context::migration_session::{MigrationSession, TEXT_NOT_JOURNALED};
 use super::context::tool_request::RowsLeft;
 use super::step::key_fence;
 use crate::cluster::{ClusterError, Outcome, Session};
-use crate::dml::{Chunks, UpdateShape, change};
+use crate::dml::{Chunks, updated_rows_clause};
 use crate::engine::runtime::reporter::Reporter;
 use crate::event::Event;
 use crate::plan::{MAX_ROWS_PER_TRANSACTION, Plan, PlannedStatement, RowWork};
@@ -449,14 +449,13 @@ fn row_lock_query(plan: &Plan, statement: &PlannedStatement, is_chunk: bool) -> 
 
 /// The `FROM .. WHERE ..` of the rows that an UPDATE changes. For a chunk, the key range is still to be added.
 fn rows_clause(plan: &Plan, statement: &PlannedStatement, parts: &Chunks, is_chunk: bool) -> Option<String> {
-    let (sql, dialect) = (&statement.execute, dialect_of(plan, statement));
-    let shape = UpdateShape::of(&change(sql, dialect)?, sql, dialect)?;
+    let rows = updated_rows_clause(&statement.execute, dialect_of(plan, statement))?;
     Some(match &parts.shown {
         // The statement's own tables would compute all groups for each chunk.
         Some(shown) if is_chunk && !parts.grouped.is_empty() => {
             format!("FROM {} AS {} WHERE TRUE", parts.table.quoted(), quote_name(shown))
         }
-        _ => shape.rows,
+        _ => rows,
     })
 }
 

@@ -16,6 +16,7 @@ use crate::engine::apply::step::guards;
 use crate::engine::apply::step::incompatible_rows::RowChecks;
 use crate::engine::apply::step::look::{CATCH_UP_TIMEOUT, look_at_nodes, wait_for_appliers};
 use crate::engine::apply::step::turn::Turns;
+use crate::engine::apply::watch::catch_up::catch_up;
 use crate::engine::runtime::fingerprint::{affected_objects, fingerprint};
 use crate::engine::runtime::node_state::Look;
 use crate::plan::Method;
@@ -86,6 +87,10 @@ impl Surveyor {
             // Skip the slow row checks while a drained node waits: they ran before its drain.
             let emptied = state.nodes.iter().any(|node| node.place == Rotation::Out && !node.desynced);
             if state.method.window().is_there() && !emptied || begins {
+                if begins && cx.pass.statements().iter().any(|one| one.conversion_window().is_some()) {
+                    // A row that is yet to be replayed may not fit the new type. The pass replays again, and reports a stop.
+                    let _ = Box::pin(catch_up(cx, false)).await;
+                }
                 self.rows.collect(cx, state, &mut looks).await;
             }
             // Skip the drift check once a copy has begun, because the table may have a shadow column.

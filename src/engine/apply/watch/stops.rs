@@ -98,6 +98,8 @@ pub(super) fn replay_failed(watch: &Watch, error: ClusterError) -> Answer {
         Some(_) => ("The tool's fill".to_owned(), "start the tool again"),
         None => (format!("Statement {}", watch.from), "run `schema resume`"),
     };
-    let text = format!("{what} failed on a row that a client has written since: {error} Correct the row, then {then}.");
+    let text = format!(
+        "{what} failed on a row that a client has written since: {error} Correct the row, or store the right values in its new columns yourself. Then {then}."
+    );
     stop(WayOn::Resume, failed_by(&error, text))
 }

@@ -238,6 +238,15 @@ pub const SHAPES: &[Shape] = &[
         write: "name = CONCAT(name, '.')",
         ..DEFINITION
     },
+    Shape {
+        name: "fill-beside-old-column",
+        sql: "ALTER TABLE t ADD cents BIGINT; UPDATE t SET cents = src * 100, code = -qty<where>",
+        kind: Kind::Fill,
+        fills: "t.cents t.code",
+        alike: "cents = src * 100",
+        write: "name = CONCAT(name, '.')",
+        ..DEFINITION
+    },
     Shape { name: "purge", sql: "DELETE FROM t WHERE src > 40<and>", ..IN_PLACE },
     Shape { name: "raise", sql: "UPDATE t SET src = src * 2<where>", ..IN_PLACE },
     Shape {
