@@ -141,6 +141,8 @@ async fn an_answer_in_advance_covers_only_the_values_of_clients() -> Outcome {
     schema(&sandbox, &["resume"]).expect_code(0);
     assert_eq!(run.end(), 0);
     assert_eq!(cents(&sandbox, "sc_advance", "'1', '2'").await, "1,900");
+    // The write set of a statement that was prepared under the triggers names this table, and is lost if the table is gone.
+    assert_eq!(value(&sandbox, "SELECT COUNT(*) FROM galera_schema.written_key").await?, "0");
 
     loaded(&sandbox, "sc_advance", ORDERS).await;
     let run = held(quick_config(&sandbox).path(), "sc_advance", &KEEP, TO_CENTS);

@@ -200,6 +200,25 @@ impl<'a> Records<'a> {
     }
 }
 
+/// Deletes the records of all watches, once their triggers are gone.
+///
+/// The table itself must stay. A statement that a client has prepared under the triggers goes on locking it, and its write set
+/// names the table without a certification key. If a DROP came just before that write set, every node would fail to apply it,
+/// and the client would still get its OK (seen on 10.11.19).
+pub(crate) async fn clear_all(session: &mut Session, run: &ActiveRun<'_>) -> Result<(), ClusterError> {
+    let table = format!("{}.{WRITTEN_KEYS_TABLE}", run.writer.database());
+    let any = format!("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1 FROM {table} LIMIT 1");
+    loop {
+        match session.query(&any).await {
+            Ok(found) if !found.is_empty() => {
+                run_with_retries(session, &format!("DELETE FROM {table} ORDER BY id LIMIT {RECORDS_PER_PAGE}")).await?;
+            }
+            Err(error) if !error.is_unknown_column_or_table() => return Err(error),
+            _ => return Ok(()),
+        }
+    }
+}
+
 /// The expression for a key as the triggers store it.
 fn as_recorded(key: &Key) -> String {
     format!("JSON_ARRAY({})", Vec::from_iter(key.iter().map(|literal| hex_text(literal))).join(", "))

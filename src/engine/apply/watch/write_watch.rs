@@ -229,7 +229,9 @@ pub(crate) async fn end(cx: &mut Context<'_>, for_good: bool) -> Result<(), Clus
     let statements = cx.pass.statements();
     key_fence::remove(cx, statements).await?;
     if all(cx.plan).any(|(_, watch)| watch.records) {
-        cx.change_journal(&format!("DROP TABLE IF EXISTS {}.{WRITTEN_KEYS_TABLE}", cx.run.writer.database())).await?;
+        let mut session = cx.nodes.writer_session().await?;
+        records::clear_all(&mut session, &cx.run).await?;
+        session.close().await;
     }
     Ok(())
 }
