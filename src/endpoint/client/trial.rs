@@ -13,7 +13,7 @@ use crate::endpoint::dry_run::{Throwaway, Trial, TriedWrite};
 use crate::endpoint::replay::{EarlyCommit, Target};
 use crate::endpoint::response::Kind;
 use crate::endpoint::transaction::{End, Handling};
-use crate::endpoint::{Request, digest};
+use crate::endpoint::{Request, digest, parsed};
 
 impl Client {
     /// Runs a statement that may change rows on the throwaway server.
@@ -25,7 +25,7 @@ impl Client {
             && self.handling(sent.is_utf8, u64::MAX).await == Handling::Chunk;
         let mut write = self.about_to_try(sent.text, sent.home).await?;
         (write.may_be_chunked, write.is_by_key) = (may_be_chunked, change.shape.at_most(&change.size) == Some(1));
-        let reads_other_rows = crate::dml::change(sent.text, self.dialect).is_some_and(|it| it.named.len() > 1);
+        let reads_other_rows = parsed::change(sent.text, self.dialect).is_some_and(|it| it.named.len() > 1);
         let mut backend = self.backend.lock().await;
         let mut reply = backend.forward(sent.command, Kind::Results).await?;
         if let Some((again, error)) = server.retry(&mut backend, sent.text, &reply, reads_other_rows).await? {
@@ -75,12 +75,13 @@ impl Client {
 
     /// Leaves the session as chunks would: the rows are committed, and the transaction has done nothing else.
     async fn commit_early(&mut self, text: &str, database: &str) -> io::Result<()> {
+        let rows = Some(self.backend.lock().await.changed_rows);
         self.backend.lock().await.commit().await?;
         self.announce_end(End::Committed).await;
         let early_commits = std::mem::take(&mut self.transaction).early_commits;
         let digest = digest(text, self.dialect, &[]);
         let target = Target::of(text, self.dialect, database).unwrap_or_default();
-        let early = EarlyCommit { id: digest[..8].to_owned(), digest, target, ..EarlyCommit::default() };
+        let early = EarlyCommit { id: digest[..8].to_owned(), digest, target, rows, ..EarlyCommit::default() };
         self.hold_early_commits(early_commits.into_iter().chain([early])).await
     }
 

@@ -19,6 +19,7 @@ pub fn tests() -> Vec<Test> {
         test!(Quick, what_runs_alone_is_planned_alone),
         test!(Quick, the_care_for_a_source_is_foreseen),
         test!(Full, a_transaction_and_a_loop_have_their_real_size),
+        test!(Full, a_retry_after_a_rollback_is_no_question),
         test!(Full, what_only_the_sample_lacks_refuses_nothing),
     ];
     for (framework, session) in RECORDED {
@@ -188,6 +189,16 @@ async fn a_size_goes_through_renames_and_fills() -> Result<(), Error> {
     assert_rows(&forecast, "JOIN", "counted", 20_000, "whole");
     assert_eq!(entry(&forecast, "v = 5").unwrap()["rows"]["basis"], "unknown");
     assert_eq!(forecast["summary"]["application_unfit"]["statement"], 1);
+    Ok(())
+}
+
+async fn a_retry_after_a_rollback_is_no_question() -> Result<(), Error> {
+    let sandbox = shared().await;
+    tables(&sandbox, "dry_retry").await?;
+    let sql = "SET autocommit = 0; UPDATE t SET v = v + 1; ROLLBACK; UPDATE t SET v = v + 1; COMMIT";
+    let forecast = both_ways(&sandbox, "100ms", "dry_retry", sql).await?;
+    assert_eq!(forecast["next"].to_string().matches("--accept").count(), 0, "{forecast:#}");
+    assert!(!forecast.to_string().contains("run-again"), "{forecast:#}");
     Ok(())
 }
 
