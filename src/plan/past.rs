@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::analyze::analyzer::StatementAnalyzer;
 use super::analyze::input::Input;
-use super::backfill::key_gaps::key_gaps;
+use super::backfill::key_gaps::{KeyGap, key_gaps};
 use super::backfill::{RowHistory, SourceColumn};
 use super::facts::TableName;
 use super::shadow_table::{joins_alike, parent_of};
@@ -18,7 +18,7 @@ use super::watch::wanted::{Purpose, WantedWatch};
 use super::{Analysis, EarlierFill, PartOf, Replay};
 use crate::ddl::model::{Catalog, ForeignKey, Object, Table};
 use crate::ddl::{ServerProfile, parse};
-use crate::sql::{Dialect, Position, dialect_after, quote_name};
+use crate::sql::{Dialect, Position, dialect_after, quote_name, tokens};
 use crate::usage::Program;
 
 /// A statement that the tool has sent.
@@ -80,6 +80,8 @@ pub(crate) struct Concerns {
     pub(crate) overwrites: Option<String>,
     /// The foreign keys that it adds, and that an earlier statement has dropped.
     pub(crate) restores_keys: Vec<RestoredKey>,
+    /// The same for unique indexes, by their former names.
+    pub(crate) restores_indexes: Vec<String>,
 }
 
 pub(crate) struct RemovedSource {
@@ -141,6 +143,10 @@ impl Past<'_> {
             replays,
             overwrites: overwritten_values_query(analysis),
             restores_keys: restored_keys(analyses),
+            restores_indexes: closed_gaps(analyses)
+                .filter(|it| it.foreign_key.is_none())
+                .map(|it| it.name.to_owned())
+                .collect(),
         }
     }
 
@@ -223,10 +229,14 @@ impl Past<'_> {
         next: &Sent,
     ) -> Vec<RemovedSource> {
         let mut sources = Vec::new();
+        let has = |word| tokens(&next.sql, self.dialect).iter().any(|token| token.is_word(&next.sql, word));
+        let empties_table = has("DELETE") && !has("WHERE") && !has("JOIN") && !has("LIMIT");
         for (removed, number) in history.exposed.iter().filter(|(removed, _)| removed.for_good) {
             let Some(reader) = self.statements.get(number - 1) else { continue };
             // Between its own queries and row changes, and inside one transaction, the tool is as safe as without `schema`.
-            let is_tools_own = next.kind == SentKind::Rows && (reader.kind == SentKind::Query || !reader.is_done);
+            // But to empty a table is to remove it, whatever the statement is called.
+            let is_tools_own =
+                next.kind == SentKind::Rows && (reader.kind == SentKind::Query && !empties_table || !reader.is_done);
             if !is_tools_own && !replays.iter().any(|watch| watch.covers(*number, &removed.table)) {
                 let columns = before.iter().filter(|source| source.is_in(removed)).cloned().collect();
                 sources.push(RemovedSource { columns, is_whole_table: removed.column.is_none(), reader: number - 1 });
@@ -244,13 +254,18 @@ fn overwritten_values_query(analysis: &Analysis) -> Option<String> {
     Some(format!("SELECT 1 FROM {table} WHERE NOT ({}) LIMIT 1", parts.only_where.as_ref()?))
 }
 
+/// The keys that an earlier statement has dropped, and that the last one adds again.
+fn closed_gaps(analyses: &[Analysis]) -> impl Iterator<Item = KeyGap<'_>> {
+    let last = analyses.len().saturating_sub(1);
+    let in_use = (0..last).filter(|at| !analyses[*at].data.fresh);
+    in_use.flat_map(|at| key_gaps(analyses, at)).filter(move |gap| gap.again == last)
+}
+
 fn restored_keys(analyses: &[Analysis]) -> Vec<RestoredKey> {
-    let Some((Analysis { after: Some(table), .. }, earlier)) = analyses.split_last() else { return Vec::new() };
+    let Some(Analysis { after: Some(table), .. }) = analyses.last() else { return Vec::new() };
     let name = TableName::new(table.database.as_deref().unwrap_or_default(), &table.name);
-    let in_use = (0..earlier.len()).filter(|at| !analyses[*at].data.fresh);
-    let gaps = in_use.flat_map(|at| key_gaps(analyses, at)).filter(|gap| gap.again == earlier.len());
     let added = |dropped| table.foreign_keys.iter().find(|key| joins_alike(&name, dropped, key));
-    gaps.filter_map(|gap| RestoredKey::of(table, added(gap.foreign_key?)?)).collect()
+    closed_gaps(analyses).filter_map(|gap| RestoredKey::of(table, added(gap.foreign_key?)?)).collect()
 }
 
 impl RestoredKey {
@@ -325,6 +340,13 @@ mod tests {
         ] {
             let found = concerns(&format!("ALTER TABLE t ADD new INT; {middle}; ALTER TABLE t DROP old"));
             assert_eq!((found.replays.len(), found.removes.len()), (replays, compared), "{middle}");
+        }
+    }
+
+    #[test]
+    fn only_a_delete_of_all_rows_removes_what_a_query_has_read() {
+        for (delete, removes) in [("DELETE FROM t", 1), ("DELETE FROM t WHERE id = 1", 0)] {
+            assert_eq!(concerns(&format!("SELECT * FROM t; {delete}")).removes.len(), removes, "{delete}");
         }
     }
 

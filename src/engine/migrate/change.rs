@@ -29,6 +29,7 @@ use crate::plan::{LateWatch, Method, NewTables, Plan, PlannedStatement, WITHOUT_
 use crate::reason_code::ReasonCode;
 use crate::report::run::one_line;
 use crate::run::{Ending, Outcome};
+use crate::server_error;
 use crate::sql::without_secrets;
 
 impl Migration<'_> {
@@ -95,7 +96,11 @@ impl Migration<'_> {
         loop {
             let may_be_overtaken =
                 care.may_be_overtaken() && self.terms.question_on(&id, sql, &care).conditions.is_empty();
-            let ran = self.plan_and_run((change, &session), &resent, care, endpoint, sink, signals).await;
+            let missing_index = care.missing_index_hint();
+            let mut ran = self.plan_and_run((change, &session), &resent, care, endpoint, sink, signals).await;
+            if let Some(error) = ran.as_mut().err().filter(|error| error.code == server_error::DUP_ENTRY) {
+                error.failure.hints.extend(missing_index);
+            }
             let values_differ = match &ran {
                 Ok(reply) if reply.error.is_none() => {
                     self.sources.committed(&[Committed { digest: sent.digest, is_sure: true }]).await;

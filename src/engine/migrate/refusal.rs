@@ -32,7 +32,7 @@ const ER_UNKNOWN_ERROR: Number = (1105, "HY000");
 /// A refusal with the error number and SQLSTATE that the client gets.
 #[derive(Debug)]
 pub(super) struct ClientError {
-    code: u16,
+    pub(super) code: u16,
     state: String,
     pub(super) failure: Failure,
     /// Decides how the refusal is journalled for the tool's next attempt.

@@ -33,5 +33,6 @@ pub(super) fn is_safe(earlier: &RowChange, removed: &Removed, later: Option<&Row
 }
 
 fn fills_deletion_list(earlier: &RowChange, later: &RowChange) -> bool {
-    earlier.copies_rows && earlier.footprint.written_tables().iter().all(|table| later.lists.contains(table))
+    let filled = earlier.footprint.written_tables();
+    earlier.copies_rows && !filled.is_empty() && filled.iter().all(|table| later.lists.contains(table))
 }

@@ -17,6 +17,7 @@ pub fn tests() -> Vec<Test> {
         test!(Quick, a_source_that_cannot_be_replayed_goes_only_if_it_is_unchanged),
         test!(Full, a_second_read_forgets_no_write),
         test!(Full, a_loop_does_not_run_twice_after_a_question),
+        test!(Full, a_refusal_says_that_a_unique_index_is_missing),
         test!(Full, the_tools_own_writes_are_no_clients),
         test!(Full, a_foreign_key_comes_back_only_without_orphans),
     ]
@@ -134,6 +135,7 @@ async fn a_source_that_cannot_be_replayed_goes_only_if_it_is_unchanged() -> Resu
         // An ORM's loop, which saves whole rows.
         (&["ALTER TABLE t ADD cents INT", "SELECT * FROM t", save][..], DROP),
         (&[FILL[1], "SET STATEMENT max_statement_time = 100 FOR UPDATE t SET cents = total * 100"], DROP),
+        (&["CREATE TABLE archive LIKE t", "SELECT * FROM t", "INSERT INTO archive VALUES (1, 1, 0)"], "DELETE FROM t"),
         // Alembic's batch mode.
         (&["CREATE TABLE copy LIKE t", "INSERT INTO copy SELECT * FROM t"], "DROP TABLE t"),
         (&["CREATE TABLE archive LIKE t", "INSERT INTO archive SELECT * FROM t"], "DELETE FROM t"),
@@ -204,6 +206,24 @@ async fn a_loop_does_not_run_twice_after_a_question() -> Result<(), Error> {
         .await;
     deploy.exit(0).expect_code(0);
     assert_eq!(value(&sandbox, "SELECT GROUP_CONCAT(total ORDER BY id) FROM src_twice.t").await?, "100,200,0");
+    Ok(())
+}
+
+async fn a_refusal_says_that_a_unique_index_is_missing() -> Result<(), Error> {
+    let sandbox = shared().await;
+    let (drop, add) = ("ALTER TABLE t DROP KEY one_total", "ALTER TABLE t ADD UNIQUE KEY one_total (total)");
+    anew(&sandbox, "src_unique").await?;
+    application(&sandbox, "src_unique", add).await?;
+    let deploy = Deploy::start(&sandbox, "src_unique", &[]);
+    let mut tool = deploy.session(&[drop]).await;
+    application(&sandbox, "src_unique", "INSERT INTO t VALUES (4, 1, 0)").await?;
+    assert_eq!(error_code(tool.query_drop(add).await), Some(1062));
+    assert_says(&deploy.exit(1), &["dropped the unique index `one_total`"]);
+
+    application(&sandbox, "src_unique", "DELETE FROM t WHERE id = 4").await?;
+    let deploy = Deploy::start(&sandbox, "src_unique", &[]);
+    deploy.session(&[drop, add]).await;
+    deploy.exit(0).expect_code(0);
     Ok(())
 }
 

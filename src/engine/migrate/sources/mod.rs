@@ -88,6 +88,15 @@ impl Care {
         self.conditions.iter().any(|(code, _)| *code == FOREIGN_KEY_GAP)
     }
 
+    /// What the user must know if the statement meets duplicates: it was to bring back a unique index.
+    pub(super) fn missing_index_hint(&self) -> Option<String> {
+        let name = self.concerns.restores_indexes.first()?;
+        Some(format!(
+            "The tool has dropped the unique index `{name}` before, so clients can write duplicates until it is back. Remove the \
+             duplicates, and start the tool again."
+        ))
+    }
+
     pub(super) fn needs_nothing(&self) -> bool {
         self.conditions.is_empty() && self.watches.is_empty()
     }
