@@ -9,7 +9,7 @@ use futures_util::future::BoxFuture;
 use futures_util::future::LocalBoxFuture;
 
 use super::{ClusterError, Connector, Rows, Session, accounts, events, quote_name, quote_text};
-use crate::plan::GUARD_PREFIX;
+use crate::plan::TriggerKind;
 use crate::plan::facts::Unseen;
 use crate::server_error;
 use crate::verify::{Definition, Object, ObjectKind, SchemaSnapshot, Scope, is_sequence};
@@ -172,7 +172,7 @@ async fn triggers(session: &mut Session, scope: &Scope) -> Result<Vec<(Object, S
     for row in session.query(&triggers_query(scope)).await?.iter() {
         let (database, name, table): (String, String, String) = (row.get(0)?, row.get(1)?, row.get(2)?);
         // Those of a run come and go with it, node by node. So they do not count for the places of the others either.
-        if name.starts_with(GUARD_PREFIX) {
+        if !TriggerKind::serves_application(&name) {
             continue;
         }
         if scope.has_database(&database) && scope.has_object(&database, &table) {

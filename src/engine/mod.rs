@@ -6,6 +6,9 @@
 //! [`apply()`] runs a plan, [`take_over`] one that stopped half-way. Both interpret the
 //! effects of one [`Machine`](crate::run::Machine) and emit [`Event`](crate::event::Event)s.
 
+// No bare sleeps: see `runtime/wait.rs`.
+#![warn(clippy::disallowed_methods)]
+
 mod apply;
 pub mod commands;
 pub mod migrate;

@@ -81,8 +81,7 @@ pub use method::pt_osc::TableCopy;
 pub(crate) use method::pt_osc::{COPY_TOOL, table_copy};
 pub(crate) use method::rejected_writes::{is_rejected_write, rejecting_table};
 pub(crate) use method::temporary_names::{
-    GUARD_PREFIX, OLD_TABLE_PREFIX, OWN_SESSION_VARIABLE, SHADOW_TABLE_PREFIX, STAND_IN_PREFIX,
-    SWAP_BACK_MIRROR_PREFIX, SWAP_BACK_TABLE_PREFIX,
+    GUARD_PREFIX, OLD_TABLE_PREFIX, OWN_SESSION_VARIABLE, SHADOW_TABLE_PREFIX, SWAP_BACK_TABLE_PREFIX, TriggerKind,
 };
 pub(crate) use new_tables::{NewTables, TINY_ROWS};
 pub(crate) use overtaking::obstacle_to_overtaking;

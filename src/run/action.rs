@@ -3,6 +3,7 @@
 use super::Direction;
 
 /// One thing that the engine does. `node` is an index into the plan's nodes, and `statement` an index into the pass, both from 0.
+/// How a run treats each action stands in `run/rules.rs`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
     /// Looks at every node and every balancer. Changes nothing.
@@ -80,38 +81,6 @@ pub enum Before {
 }
 
 impl Action {
-    /// Whether the action changes the cluster, so that the intent must be journalled first.
-    pub fn changes(&self) -> bool {
-        !matches!(
-            self,
-            Self::Survey
-                | Self::Pause { .. }
-                | Self::Checkpoint(_)
-                | Self::Preflight { .. }
-                | Self::Compare { .. }
-                | Self::Settle { .. }
-                | Self::Clear
-                | Self::CountBatch { .. }
-        )
-    }
-
-    /// Whether the action can be cancelled without leaving anything that the state does not show.
-    pub(crate) fn can_be_cancelled(&self) -> bool {
-        matches!(
-            self,
-            Self::Survey
-                | Self::Pause { .. }
-                | Self::Checkpoint(_)
-                | Self::Preflight { .. }
-                | Self::Drain { .. }
-                | Self::Release { .. }
-                | Self::Settle { .. }
-                | Self::Clear
-                | Self::Copy
-                | Self::ChangeRows
-        )
-    }
-
     /// The single node that the action concerns, if there is one.
     pub fn node(&self) -> Option<usize> {
         match self {
@@ -128,39 +97,6 @@ impl Action {
             | Self::HandBack { node }
             | Self::Settle { node } => Some(*node),
             _ => None,
-        }
-    }
-
-    /// The action's name in the journal and in messages.
-    pub fn name(&self) -> &'static str {
-        match self {
-            Self::Survey => "survey",
-            Self::Pause { .. } => "pause",
-            Self::Checkpoint(_) => "checkpoint",
-            Self::OpenWindow => "open_window",
-            Self::CloseWindow => "close_window",
-            Self::Guard => "guard",
-            Self::Unguard => "unguard",
-            Self::GuardLocally { .. } => "shield",
-            Self::Preflight { .. } => "vet",
-            Self::Drain { .. } => "drain",
-            Self::Desync { .. } => "desync",
-            Self::Begin { .. } => "begin",
-            Self::Release { .. } => "release",
-            Self::Kill { .. } => "kill",
-            Self::Compare { .. } => "compare",
-            Self::CatchUp { .. } => "catch_up",
-            Self::Admit { .. } => "admit",
-            Self::HandBack { .. } => "hand_back",
-            Self::Settle { .. } => "settle",
-            Self::Clear => "clear",
-            Self::Toi { .. } => "toi",
-            Self::SendBatch { .. } => "batch",
-            Self::CountBatch { .. } => "count_batch",
-            Self::Copy => "copy",
-            Self::Swap => "swap",
-            Self::ChangeRows => "change_rows",
-            Self::Tidy => "tidy",
         }
     }
 }

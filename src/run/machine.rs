@@ -6,6 +6,7 @@ use super::decide::{Next, next};
 use super::ending::ending;
 use super::method_state::MethodState;
 use super::rollback::{count_traceless_as_undone, roll_back_or_stop};
+use super::rules::{OnFailure, Repeats};
 use super::state::SentStatement;
 use super::survey::apply_survey;
 use super::{
@@ -127,14 +128,7 @@ impl Machine {
     /// Whether `action` has repeated too often without progress; if so, stops the run. Waits are limited by `patience` instead.
     fn stop_if_looping(&mut self, action: &Action) -> bool {
         let state = &mut self.state;
-        let waits = matches!(
-            action,
-            Action::Survey
-                | Action::Pause { .. }
-                | Action::Checkpoint(_)
-                | Action::Kill { .. }
-                | Action::CountBatch { .. }
-        );
+        let waits = action.rules().repeats == Repeats::Freely;
         if waits || state.count_attempt((action.name(), action.node())) <= MAX_REPEATS_WITHOUT_PROGRESS {
             return false;
         }
@@ -377,36 +371,31 @@ impl Machine {
             }
         }
         state.method.steps().failed(action, &fault, &self.plan.passes[state.pass]);
-        match action {
-            // Stopping cleans up: a half-drained node is put back in rotation, and guard triggers that exist are dropped.
-            Action::Drain { .. } | Action::Clear | Action::Preflight { .. } | Action::Guard | Action::OpenWindow => {
-                state.stop_for(fault)
-            }
-            // The standby is put back into service, with the clients that it has.
-            Action::HandBack { .. } => {
-                state.stop_for(fault);
-                (state.now.stranded, state.now.surveyed) = (true, false);
-            }
-            // These can fail after they have taken effect. The survey finds out.
-            Action::Desync { .. } | Action::Copy | Action::Swap | Action::ChangeRows => {
+        match action.rules().on_failure {
+            OnFailure::Stop => state.stop_for(fault),
+            OnFailure::Resurvey => {
                 state.stop_for(fault);
                 state.now.surveyed = false;
+                // The standby is put back into service, with the clients that it has.
+                state.now.stranded |= matches!(action, Action::HandBack { .. });
             }
-            Action::Toi { direction: Direction::Back } if fault.kind == FaultKind::Refused => {
+            OnFailure::Undo
+                if *action == (Action::Toi { direction: Direction::Back }) && fault.kind == FaultKind::Refused =>
+            {
                 // The refused inverse has changed nothing. A rollback node by node may still be possible.
                 state.now.surveyed = false;
                 if state.goal == Goal::Back && roll_back_or_stop(&self.plan, state) == Goal::Stop {
                     state.stop_for(fault);
                 }
             }
-            Action::Toi { .. } => {
+            OnFailure::Undo => {
                 state.record_fault(fault);
                 state.now.surveyed = false;
                 // Some nodes may have applied the statement despite the error. The survey finds out, and whether it can be rolled
                 // back.
                 state.goal = if state.goal == Goal::Forward { Goal::Back } else { Goal::Stop };
             }
-            _ => {
+            OnFailure::GiveUp => {
                 state.record_fault(fault);
                 state.now.stuck = true;
             }

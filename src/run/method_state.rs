@@ -70,6 +70,11 @@ impl MethodState {
         }
     }
 
+    /// Whether the statement of a pass in TOI, or its inverse, was sent last.
+    pub(crate) fn sent_direction(self) -> Option<Direction> {
+        if let Self::Toi(toi) = self { toi.sent } else { None }
+    }
+
     /// Whether something was sent that reaches all nodes by replication.
     pub fn sent(self) -> bool {
         match self {

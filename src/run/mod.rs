@@ -30,6 +30,7 @@ pub mod pacing;
 mod plan;
 mod record;
 mod rollback;
+mod rules;
 #[cfg(test)]
 mod simulation;
 mod standing;
@@ -49,6 +50,7 @@ pub use method_state::Extent;
 pub use open_run::{Life, OpenRun};
 pub use plan::RunPlan;
 pub use record::Record;
+pub(crate) use rules::{FollowUp, Intent, OnSignal, Preparation, Repeats, Rules};
 pub use standing::{CopyStanding, Holds, Standing, StatementStanding};
 pub use state::{Fault, FaultKind, Goal, Node, Rotation, State, WayOn};
 pub(crate) use statement_state::in_words;

@@ -2,6 +2,7 @@
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
+use std::sync::mpsc;
 
 use galera_schema::sandbox::{Error, Node, Sandbox};
 use mysql_async::Conn;
@@ -24,6 +25,7 @@ pub fn tests() -> Vec<Test> {
         test!(Quick, a_running_procedure_passes_no_watch_and_no_mirror),
         test!(Quick, a_running_procedure_skips_no_trigger_at_the_swap),
         test!(Quick, a_broken_instance_is_reloaded_and_leaves_no_statement_stale),
+        test!(Full, a_table_that_our_triggers_wrote_goes_with_a_key_for_their_table),
         test!(Full, a_stopped_run_and_a_kept_table_get_safe_triggers),
         test!(Full, the_handler_of_a_later_pt_osc_is_replaced),
         test!(Full, a_fence_is_taken_again_before_the_run_goes_on),
@@ -319,5 +321,26 @@ async fn a_fence_is_taken_again_before_the_run_goes_on() -> Outcome {
     assert!(written.is_err_and(|error| error.to_string().contains("A schema migration holds this table")));
     run.let_go();
     assert_eq!(run.end(), 0);
+    Ok(())
+}
+
+/// A statement that was prepared under the mirror still names the kept table in its write set. Without a key for the live table,
+/// such a write set can pass certification after the DROP, and then no node can apply it.
+async fn a_table_that_our_triggers_wrote_goes_with_a_key_for_their_table() -> Result<(), Error> {
+    let sandbox = shared().await;
+    loaded(&sandbox, "st_purge", "CREATE TABLE t (id INT PRIMARY KEY, n INT NOT NULL); INSERT INTO t VALUES (1, 0)")
+        .await;
+    schema(&sandbox, &keeping("1h", "st_purge", WIDEN)).expect_code(0);
+    let (sent, seen) = mpsc::channel();
+    let wire = Tripwire::before(&sandbox).await;
+    let end = wire.run(&["purge", "st_purge.t"], move |step| sent.send(step.sql.clone()).is_err()).await;
+    assert!(matches!(end, End::Exit(0)), "{end:?}");
+    let steps = Vec::from_iter(seen.try_iter());
+    let removals = Vec::from_iter(steps.iter().filter(|sql| sql.contains("DROP TABLE") && sql.contains("_shadow_k")));
+    assert!(removals.len() == 2 && removals.iter().all(|sql| sql.contains("TO `st_purge`.`t`")), "{steps:#?}");
+    assert_eq!(
+        value(&sandbox, "SELECT COUNT(*) FROM information_schema.tables WHERE table_schema = 'st_purge'").await?,
+        "1"
+    );
     Ok(())
 }

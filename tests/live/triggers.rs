@@ -9,6 +9,7 @@ use nix::sys::signal::Signal;
 
 use crate::resume::{Running, quick_config};
 use crate::running::{assert_all_home, cluster};
+use crate::shadow_table::tripwire::{End, Tripwire};
 use crate::support::{Test, all_caught_up, database, schema_with, until};
 
 /// The tests of this area.
@@ -16,6 +17,7 @@ pub fn tests() -> Vec<Test> {
     vec![
         test!(Long, come_and_go_under_load),
         test!(Full, a_killed_run_is_finished),
+        test!(Full, a_drop_that_was_killed_half_way_is_finished),
         test!(Quick, a_forgotten_name_is_no_obstacle),
     ]
 }
@@ -118,6 +120,34 @@ async fn a_killed_run_is_finished() -> Result<(), Error> {
         assert_eq!(found[0].is_empty(), expected.is_empty(), "{command}: {found:?}");
         assert_all_home(&sandbox).await;
     }
+    Ok(())
+}
+
+/// A trigger that is not the last of its table is emptied first. A node with the empty one has neither schema.
+async fn a_drop_that_was_killed_half_way_is_finished() -> Result<(), Error> {
+    let sandbox = cluster().await;
+    let wire = Tripwire::before(&sandbox).await;
+    for node in [0, 1] {
+        filled(&sandbox, "tr_empty").await;
+        let create = "create trigger tr_empty.own before update on tr_empty.t for each row set new.seen = 1;
+            create trigger tr_empty.later after update on tr_empty.t for each row set @seen = 1";
+        sandbox.nodes()[0].execute(create).await?;
+        all_caught_up(&sandbox).await;
+        let drop = ["apply", "-e", "drop trigger tr_empty.own"];
+        let end = wire
+            .hold_back(&drop, move |step| {
+                step.node == node && step.sql.starts_with("DROP TRIGGER") && step.sql.contains("own")
+            })
+            .await;
+        assert!(matches!(end, End::Killed(_)), "{end:?}");
+        let body = "select action_statement from information_schema.triggers where trigger_schema = 'tr_empty' and trigger_name = 'own'";
+        assert_eq!(sandbox.nodes()[node].value(body).await?.as_deref(), Some("BEGIN END"));
+        let end = wire.run(&["resume"], |_| false).await;
+        assert!(matches!(end, End::Exit(0)), "{end:?}");
+        let found = triggers(&sandbox, "tr_empty").await;
+        assert!(found.iter().all(|one| one.starts_with("later ") && !one.contains("own")), "{found:?}");
+    }
+    assert_all_home(&sandbox).await;
     Ok(())
 }
 

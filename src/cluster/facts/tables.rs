@@ -7,7 +7,7 @@ use futures_util::future::LocalBoxFuture;
 use super::{filename, unseen};
 use crate::cluster::{ClusterError, Rows, Session, quote_text};
 use crate::plan::facts::{Seen, TableFacts, TableName};
-use crate::plan::{SWAP_BACK_MIRROR_PREFIX, SWAP_BACK_TABLE_PREFIX};
+use crate::plan::{SWAP_BACK_TABLE_PREFIX, TriggerKind};
 use crate::verify::SYSTEM_DATABASES;
 
 /// Which tables are looked at.
@@ -133,7 +133,7 @@ fn add_triggers(found: &mut BTreeMap<TableName, TableFacts>, triggers: &Rows) ->
         let name = TableName { database: row.get(0)?, table: row.get(1)? };
         let trigger: String = row.get(2)?;
         if let Some(facts) = found.get_mut(&name)
-            && !trigger.starts_with(SWAP_BACK_MIRROR_PREFIX)
+            && TriggerKind::of(&trigger) != Some(TriggerKind::SwapBackMirror)
         {
             facts.triggers.push(trigger);
         }

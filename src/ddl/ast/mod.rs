@@ -24,6 +24,7 @@ pub use create::{
 pub use expr::{Expr, ExprFacts};
 pub use json::ClauseSummary;
 pub use key::{CheckDef, ForeignKeyDef, IndexType, KeyDef, KeyOption, KeyPart, KeyType, References, ReferentialAction};
+pub(crate) use kind::Resend;
 pub use kind::{Class, Kind};
 pub use options::TableOption;
 pub use partition::{PartitionBy, PartitionDef, PartitionMethod, PartitionValues, SubpartitionBy, SubpartitionDef};

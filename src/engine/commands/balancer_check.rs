@@ -15,7 +15,8 @@ use crate::engine::runtime::drain;
 use crate::engine::runtime::journal_writer::JournalWriter;
 use crate::engine::runtime::open_run::refuse_open;
 use crate::engine::runtime::reporter::{Listener, report_without_run};
-use crate::engine::runtime::signals::Signals;
+use crate::engine::runtime::signals::{Signals, Stop};
+use crate::engine::runtime::wait::Wait;
 use crate::event::{Event, Seconds};
 use crate::failure::{ExitCode, Failure};
 use crate::plan::Policy;
@@ -197,9 +198,8 @@ async fn hold_empty(
         saved.node,
         DRAIN_HOLD_TIME.as_secs()
     ));
-    let held = Instant::now();
-    while held.elapsed() < DRAIN_HOLD_TIME {
-        tokio::time::sleep(POLL_INTERVAL).await;
+    let mut held = Wait::new("something to undo the drain", DRAIN_HOLD_TIME, Stop::BY_DROP).announced();
+    while held.pause(POLL_INTERVAL).await.is_ok() {
         let repaired = run.fleet.still_empty(saved).await?.repaired;
         if !repaired.is_empty() {
             journal_balancer_state(run, saved).await?;

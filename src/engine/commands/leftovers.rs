@@ -9,7 +9,7 @@ use crate::ddl::SHADOW_COLUMN_PREFIX;
 use crate::engine::open_run;
 use crate::engine::shadow_table::surroundings::definition;
 use crate::plan::facts::TableName;
-use crate::plan::{GUARD_PREFIX, KeyNames, Link, SHADOW_TABLE_PREFIX, STAND_IN_PREFIX};
+use crate::plan::{GUARD_PREFIX, KeyNames, Link, SHADOW_TABLE_PREFIX, TriggerKind};
 use crate::verify::Leftover;
 
 /// The condition that the application's trigger is back beside the stand-in `t`. Until then, that may be its only copy.
@@ -68,7 +68,7 @@ async fn on_node(session: &mut Session, journal: &str) -> Result<Vec<Leftover>, 
     let sql = format!(
         "SELECT trigger_schema, trigger_name FROM information_schema.triggers t WHERE {}{copies} OR {} AND {IS_REPLACED}",
         begins("trigger_name", GUARD_PREFIX),
-        begins("trigger_name", STAND_IN_PREFIX)
+        begins("trigger_name", TriggerKind::StandIn.prefix())
     );
     for row in session.query(&sql).await?.iter() {
         found.push(Leftover::Trigger { database: row.get(0)?, name: row.get(1)? });

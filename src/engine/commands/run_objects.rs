@@ -9,7 +9,7 @@ use crate::cluster::{ClusterError, Connector, Session, quote_text};
 use crate::config::Settings;
 use crate::ddl::SHADOW_COLUMN_PREFIX;
 use crate::groups::grouped;
-use crate::plan::{GUARD_PREFIX, OLD_TABLE_PREFIX, Plan, PlannedStatement, STAND_IN_PREFIX};
+use crate::plan::{OLD_TABLE_PREFIX, Plan, PlannedStatement, TriggerKind};
 use crate::report::one_line;
 use crate::run::RunKind;
 
@@ -60,13 +60,17 @@ impl RunObject {
         match self.kind.as_str() {
             "foreign key" => "Do not drop it: it stands for one of your foreign keys.",
             "column" => "Do not drop it: while triggers write to it, every write to the table would fail.",
-            "trigger" if self.name.starts_with(STAND_IN_PREFIX) => {
-                "Do not drop it: it stands for one of your triggers, and may be its only copy."
-            }
-            "trigger" if self.name.starts_with(&format!("{GUARD_PREFIX}m")) => {
-                "Do not drop it: it mirrors writes, and the copy would miss them."
-            }
-            "trigger" => "Do not drop it: it copies, records or rejects writes that the change could lose.",
+            "trigger" => match TriggerKind::of(&self.name) {
+                Some(TriggerKind::StandIn) => {
+                    "Do not drop it: it stands for one of your triggers, and may be its only copy."
+                }
+                Some(TriggerKind::Mirror | TriggerKind::SwapBackMirror) => {
+                    "Do not drop it: it mirrors writes, and the copy would miss them."
+                }
+                Some(TriggerKind::Guard | TriggerKind::Watch) | None => {
+                    "Do not drop it: it copies, records or rejects writes that the change could lose."
+                }
+            },
             _ if self.name.starts_with(OLD_TABLE_PREFIX) => {
                 "Do not drop it: it shows that the swap is done, and your triggers may fire only while it exists."
             }

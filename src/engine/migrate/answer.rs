@@ -6,7 +6,6 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::sync::oneshot;
-use tokio::time::{Instant, sleep};
 
 use super::Migration;
 use super::question::Question;
@@ -17,6 +16,8 @@ use crate::config::Settings;
 use crate::engine::Signals;
 use crate::engine::runtime::notify::{News, message, send};
 use crate::engine::runtime::reporter::{Listener, report_without_run};
+use crate::engine::runtime::signals::Stop;
+use crate::engine::runtime::wait::Wait;
 use crate::event::Event;
 use crate::failure::Failure;
 use crate::run::RunKind;
@@ -96,17 +97,17 @@ impl Migration<'_> {
         report_without_run(Event::Waiting { text }, sink);
 
         let mut journal = Journal::new(self.connector.clone(), &self.settings.journal.database);
-        let deadline = Instant::now() + limit;
+        let mut wait = Wait::new("an answer", limit, Stop::BY_DROP).announced();
         // At the deadline, write a "no". The first answer stored wins, so a late `schema answer` learns that it was late.
         let StoredAnswer { accepted, by } = loop {
-            let is_late = Instant::now() >= deadline;
+            let is_late = wait.is_overdue();
             if is_late && let Err(error) = journal.leave_message(&name, &json!(StoredAnswer::default())).await {
                 tracing::info!("{error}");
             }
             match journal.last_entry(&name).await {
                 Ok(Some(entry)) => break StoredAnswer::deserialize(entry.body).unwrap_or_default(),
                 _ if is_late => break StoredAnswer::default(),
-                _ => sleep(POLL_INTERVAL).await,
+                _ => drop(wait.pause(POLL_INTERVAL).await),
             }
         };
         journal.close().await;

@@ -211,7 +211,7 @@ impl Migration<'_> {
         let reply = if changes_nothing {
             // The plan has no pass, but the client expects the server's answer.
             let source = plan.statements.last().map(|statement| &statement.source);
-            let request = speller::Request { sql, source, is_own: false };
+            let request = speller::Request { sql, source, is_own: false, former_writers: &[] };
             self.send_without_run(request, &plan, change, endpoint).await?
         } else {
             let request = ToolRequest { fingerprints: self.sources.fingerprints.clone(), ..ToolRequest::default() };

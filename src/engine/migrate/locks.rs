@@ -130,7 +130,7 @@ impl TableLocks {
             return;
         }
         let Ok(mut nodes) = ready_nodes(connector, settings).await else { return };
-        nodes.must_go_on = true;
+        nodes.mode.must_go_on = true;
         let mut list = Vec::new();
         for trigger in ended.iter().flat_map(|watch| &watch.triggers) {
             list.extend((0..nodes.len()).map(|node| NodeDdl::drop_trigger(node, &trigger.database, &trigger.name)));

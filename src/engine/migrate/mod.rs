@@ -76,7 +76,7 @@ use std::time::Duration;
 
 use serde_json::json;
 use tokio::sync::oneshot;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::Instant;
 
 pub use answer::{Asking, OpenQuestion};
 pub use bypass::Baseline;
@@ -105,6 +105,8 @@ use crate::cluster::{ClusterError, Connector};
 use crate::config::{Address, Node, Settings};
 use crate::endpoint::replay::{Answer, EarlyCommit, Stop};
 use crate::endpoint::{Endpoint, Reply, Request, Write};
+use crate::engine::runtime::signals;
+use crate::engine::runtime::wait::Wait;
 use crate::event::Event;
 use crate::failure::{ExitCode, Failure};
 use crate::plan::Plan;
@@ -295,7 +297,7 @@ impl<'a> Migration<'a> {
         let Self { connector, settings, .. } = *self;
         let CommandLine { ref title, digest } = self.identity();
         let header = json!(Header { command: Some(digest) });
-        let deadline = Instant::now() + wait;
+        let mut wait = Wait::new("the lease", wait, signals::Stop::BY_DROP).announced();
         let mut reported = false;
         let writer = loop {
             let new = NewRun { kind: RunKind::Migrate, title: title.to_owned(), plan: header.clone() };
@@ -312,7 +314,7 @@ impl<'a> Migration<'a> {
                 Ok(Some(_)) => return Err(failure),
                 Ok(None) | Err(_) => {}
             }
-            if Instant::now() >= deadline {
+            if wait.is_overdue() {
                 return Err(failure);
             }
             if !std::mem::replace(&mut reported, true) {
@@ -320,7 +322,7 @@ impl<'a> Migration<'a> {
                 report_without_run(Event::Waiting { text }, sink);
             }
             tokio::select! {
-                () = sleep(POLL_INTERVAL) => {}
+                _ = wait.pause(POLL_INTERVAL) => {}
                 () = signals.next() => return Err(Failure::refused("Stopped while waiting. Nothing was changed.")),
             }
         };
@@ -515,7 +517,11 @@ impl<'a> Migration<'a> {
         let since = self.command.as_ref().filter(|_| may_release).map(|command| command.last_change.1);
         async move {
             match since {
-                Some(since) => sleep_until(since + LINGER).await,
+                Some(since) => {
+                    Wait::new("the next change", LINGER.saturating_sub(since.elapsed()), signals::Stop::BY_DROP)
+                        .sit_out()
+                        .await
+                }
                 None => std::future::pending().await,
             }
         }

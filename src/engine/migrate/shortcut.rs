@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::question::Terms;
 use super::record::Entry;
@@ -23,6 +23,7 @@ use crate::engine::runtime::reporter::Listener;
 use crate::failure::{ExitCode, Failure};
 use crate::plan::facts::TableName;
 use crate::plan::{NewTables, Override, Plan, TINY_ROWS};
+use crate::retry::{Backoff, retry};
 use crate::run::pacing::Pacing;
 use crate::sql::without_secrets;
 use crate::verify::{Scope, compare};
@@ -149,14 +150,11 @@ async fn all_nodes_are_clear(connector: &Connector, objects: &Objects) -> bool {
 
 /// Checks again for locks. The size query looks like one while it runs, and so does the last statement while a node applies it.
 async fn become_clear(connector: &Connector, objects: &Objects) -> bool {
-    for _ in 0..3 {
+    let look = async || {
         catch_up(connector, Duration::from_secs(1)).await;
-        if all_nodes_are_clear(connector, objects).await {
-            return true;
-        }
-        sleep(Duration::from_millis(20)).await;
-    }
-    false
+        all_nodes_are_clear(connector, objects).await
+    };
+    retry!(3, Backoff::Steady(20), look().await, false)
 }
 
 async fn is_tiny(connector: &Connector, node: &Node, table: Option<&TableName>) -> bool {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use super::platform;
 use crate::balancer::{Client, Fleet, Traffic, by_user_and_host};
@@ -11,6 +11,8 @@ use crate::config::Settings;
 use crate::engine::runtime::away;
 use crate::engine::runtime::pools::{clients_that_stay, writing_clients};
 use crate::engine::runtime::process_list::ProcessList;
+use crate::engine::runtime::signals::Stop;
+use crate::engine::runtime::wait::Wait;
 use crate::join::join_all;
 use crate::plan::check::Finding;
 use crate::plan::facts::NodeObservation;
@@ -168,7 +170,7 @@ async fn detect_balancer_bypass(
     let counted = traffic(Some(fleet)).await.connections.and_then(|connections| connections.get(&node).copied());
     let Some(counted) = counted.filter(|counted| *counted < before.len() as u64) else { return Ok(None) };
     // A connection that was there before and after the balancers' count must be in it.
-    sleep(SAMPLE).await;
+    Wait::new("a second reading", SAMPLE, Stop::BY_DROP).sit_out().await;
     let mut after = writing_clients(&mut list).await?;
     after.retain(|client| before.iter().any(|earlier| earlier.id == client.id));
     let Some(more) = (after.len() as u64).checked_sub(counted).filter(|more| *more > 0) else { return Ok(None) };
@@ -181,6 +183,6 @@ async fn detect_balancer_bypass(
 /// Whether clients of a node commit writes.
 async fn has_client_writes(session: &mut Session) -> Result<bool, ClusterError> {
     let before = session.wsrep_status().await?.number("wsrep_replicated");
-    sleep(SAMPLE).await;
+    Wait::new("a second reading", SAMPLE, Stop::BY_DROP).sit_out().await;
     Ok(session.wsrep_status().await?.number("wsrep_replicated") != before)
 }

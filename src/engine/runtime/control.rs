@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use tokio::time::{Instant, sleep};
 
 use super::journal_writer::FoundRun;
 use super::open_run::{lease_held_refusal, plan_of, recorded_state};
+use super::signals::Stop;
+use super::wait;
 use crate::cluster::journal::Journal;
 use crate::cluster::lease::{DEAD_AFTER, Holder, LeaseRow};
 use crate::cluster::{ClusterError, Connector};
@@ -107,17 +108,15 @@ impl Control {
 
     /// Waits for a heartbeat after `beat`, and returns the lease. `None` if the process has released the lease or is dead.
     async fn next_beat(&mut self, beat: u64) -> Result<Option<LeaseRow>, ClusterError> {
-        let since = Instant::now();
-        while since.elapsed() < DEAD_AFTER {
+        let mut wait = wait::Wait::new("the next heartbeat", DEAD_AFTER, Stop::BY_DROP).announced();
+        loop {
             let now = self.journal.lease().await?;
             if now.token == self.lease.token && now.beat > beat {
                 return Ok(Some(now));
             }
-            if now.token != self.lease.token || now.is_free() {
-                break;
+            if now.token != self.lease.token || now.is_free() || wait.pause(POLL_INTERVAL).await.is_err() {
+                return Ok(None);
             }
-            sleep(POLL_INTERVAL).await;
         }
-        Ok(None)
     }
 }

@@ -4,11 +4,11 @@
 
 use std::time::{Duration, Instant};
 
-use tokio::time::sleep;
-
 use super::active_run::ActiveRun;
 use super::node_state::{provider, set_desync};
 use super::process_list::{ProcessList, Unlisted};
+use super::signals::Stop;
+use super::wait::Wait;
 use crate::balancer::{Emptied, Error, FleetSaved, Progress, Rules, Trouble, Watch};
 use crate::cluster::{ClusterError, Connector, Members, Session};
 use crate::event::Event;
@@ -124,18 +124,15 @@ pub(crate) async fn wait_until_ready(
     within: Duration,
     mut meanwhile: impl AsyncFnMut(),
 ) -> Result<Ready, String> {
-    let deadline = Instant::now() + within;
+    let mut wait = Wait::new(format!("node {name} to be ready for clients"), within, Stop::NEVER);
     loop {
         let why = match why_not_ready(connector, name).await {
             Ok(None) => return Ok(Ready(())),
             Ok(Some(why)) => why.to_owned(),
             Err(error) => error.to_string(),
         };
-        if Instant::now() > deadline {
-            return Err(sentence(format!("Node {name} is kept from clients: {why}")));
-        }
         meanwhile().await;
-        sleep(POLL_INTERVAL).await;
+        wait.pause(POLL_INTERVAL).await.map_err(|_| sentence(format!("Node {name} is kept from clients: {why}")))?;
     }
 }
 

@@ -16,6 +16,8 @@ use tokio::time::{Instant, MissedTickBehavior, interval_at, timeout};
 use super::open_run::{lease_held_refusal, unattended_run_refusal};
 use super::overtaking;
 use super::recorder::Recorder;
+use super::signals::Stop;
+use super::wait;
 use crate::balancer::Permit;
 use crate::cluster::journal::{Heard, Journal, JournalEntry, NewRun, Passed, RunRow, Taken, WriteError};
 use crate::cluster::lease::{BEAT, DEAD_AFTER, Holder, LeaseRow};
@@ -602,13 +604,12 @@ async fn wait_for_free_lease(journal: &mut Journal, first: LeaseRow) -> Result<L
     if first.is_free() {
         return Ok(first);
     }
-    let since = Instant::now();
+    let mut wait = wait::Wait::new("the next heartbeat", DEAD_AFTER, Stop::BY_DROP).announced();
     journal
         .connector()
         .report_wait(format!("checking whether {}, which holds the lease, is still running", first.who()));
     tracing::info!("The lease is held by {}; checking whether it is still running.", first.who());
-    while since.elapsed() < DEAD_AFTER {
-        tokio::time::sleep(POLL_INTERVAL).await;
+    while wait.pause(POLL_INTERVAL).await.is_ok() {
         let now = journal.lease().await?;
         if now.run.is_none() {
             return Ok(now);

@@ -22,3 +22,4 @@ pub(crate) mod sampler;
 pub(crate) mod signals;
 pub(crate) mod unsafe_triggers;
 pub(super) mod upgrade_record;
+pub(crate) mod wait;

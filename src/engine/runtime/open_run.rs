@@ -5,10 +5,12 @@ use std::time::Duration;
 use futures_util::future::LocalBoxFuture;
 use serde::Deserialize;
 use serde_json::Value;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::timeout;
 
 use super::hang::find_hang;
+use super::signals::Stop;
 use super::upgrade_record::UpgradeRecord;
+use super::wait::Wait;
 use crate::cluster::journal::{ENCLOSING_RUN_FIELD, Journal, JournalEntry, RunRow};
 use crate::cluster::lease::{DEAD_AFTER, LeaseRow};
 use crate::cluster::{ClusterError, Connector};
@@ -171,9 +173,8 @@ async fn probe_liveness(connector: &Connector, journal: &mut Journal, run: &RunR
     if !holds(&first, run) {
         return stopped_or_died(run);
     }
-    let since = Instant::now();
-    while since.elapsed() < DEAD_AFTER {
-        sleep(POLL_INTERVAL).await;
+    let mut wait = Wait::new("the next heartbeat", DEAD_AFTER, Stop::BY_DROP).announced();
+    while wait.pause(POLL_INTERVAL).await.is_ok() {
         match timeout(SYNC_READ_TIMEOUT, journal.lease_of(&run.id)).await {
             Ok(Ok(now)) if now == first => {}
             // The heartbeat has moved, or a TOI statement blocks both it and this read.

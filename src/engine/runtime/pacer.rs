@@ -5,13 +5,14 @@ use std::time::Duration;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use serde_json::Value;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::active_run::ActiveRun;
 use super::journal_writer::JournalError;
 use super::replicas::findings::on_readers;
 use super::replicas::lag::Replicas;
 use super::signals::Hangup;
+use super::wait::stand_by;
 use crate::cluster::Connector;
 use crate::event::Event;
 use crate::failure::Failure;
@@ -108,7 +109,7 @@ impl Pacer {
             if left.is_zero() || requests.pause {
                 return;
             }
-            sleep(left.min(POLL_INTERVAL)).await;
+            stand_by(left.min(POLL_INTERVAL)).await;
         }
     }
 
@@ -156,7 +157,7 @@ impl Pacer {
                             JournalError::Lost(_) => "Another run has passed this one, and has not ended.".to_owned(),
                             JournalError::Unwritable(_) => error.to_string(),
                         });
-                        sleep(POLL_INTERVAL).await;
+                        stand_by(POLL_INTERVAL).await;
                     }
                 },
                 None => match self.replica_wait_reason(&run.connector, &requests, wait_reasons).await {
@@ -173,7 +174,7 @@ impl Pacer {
                 kept_alive = Instant::now();
             }
             self.poll_requests(run);
-            sleep(POLL_INTERVAL / 4).await;
+            stand_by(POLL_INTERVAL / 4).await;
         }
         self.passed = Some(Instant::now());
         passage
@@ -241,7 +242,7 @@ impl Pacer {
         let why = asked.await.unwrap_or_else(|error| Some(format!("The lag of a replica is unknown: {error}")));
         match why {
             None => self.in_time = Some(Instant::now()),
-            Some(_) => sleep(POLL_INTERVAL).await,
+            Some(_) => stand_by(POLL_INTERVAL).await,
         }
         why
     }

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
-
 use super::process_list::ProcessList;
+use super::signals::Stop;
+use super::wait::Wait;
 use crate::balancer::{Client, by_user_and_host};
 use crate::cluster::{ClusterError, Connector, Session};
 use crate::plan::Policy;
@@ -26,11 +26,10 @@ pub(crate) async fn clients_that_stay<E>(
     policy: &Policy,
     time: Duration,
 ) -> Result<Vec<Client>, E> {
-    let end = Instant::now() + time;
+    let mut wait = Wait::new("clients to renew their connections", time, Stop::BY_DROP).announced();
     let is_unused = |one: &Client| one.command == "Sleep" && policy.close_unused.is_some_and(|idle| one.since >= idle);
     let mut staying = list().await?;
-    while !staying.is_empty() && Instant::now() < end {
-        sleep(POLL_INTERVAL).await;
+    while !staying.is_empty() && wait.pause(POLL_INTERVAL).await.is_ok() {
         let now = list().await?;
         staying.retain(|one| now.iter().any(|now| now.id == one.id && !is_unused(now)));
     }

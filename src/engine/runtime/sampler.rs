@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
+use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
 use super::recorder::Recorder;
 use crate::cluster::{ClusterError, Connector, Node, Session};
@@ -143,9 +143,8 @@ async fn watch_node(
 ) -> Result<(), ClusterError> {
     let mut last = counters(session).await?;
     while !*stopped.borrow() {
-        tokio::select! {
-            _ = stopped.changed() => return Ok(()),
-            () = sleep(POLL_INTERVAL.saturating_sub(last.at.elapsed())) => {}
+        if timeout(POLL_INTERVAL.saturating_sub(last.at.elapsed()), stopped.changed()).await.is_ok() {
+            return Ok(());
         }
         let next = counters(session).await?;
         let seconds = (next.at - last.at).as_secs_f64().max(0.001);

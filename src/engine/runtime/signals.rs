@@ -1,11 +1,11 @@
 //! Ctrl-C, SIGTERM and a closed terminal ask a run to stop; they never end it half-way.
 
-use std::cell::{Cell, OnceCell};
+use std::cell::OnceCell;
 use std::rc::Rc;
 
 use nix::sys::signal::Signal::{self, SIGHUP, SIGINT, SIGTERM};
 use tokio::signal::unix::{self, SignalKind};
-use tokio::sync::{Notify, watch};
+use tokio::sync::watch;
 
 use crate::failure::Failure;
 
@@ -95,21 +95,36 @@ impl Halt {
     }
 }
 
-/// A stop request for an action that is not cancel-safe: dropping it could leave a balancer half-changed or a statement running.
-#[derive(Default)]
-pub(crate) struct Stop {
-    pub(crate) is_asked: Cell<bool>,
-    wake: Notify,
-}
+/// A request to stop, for work that cannot simply be dropped: that could leave a balancer half-changed or a statement running.
+/// Clones share the request.
+#[derive(Clone)]
+pub(crate) struct Stop(Option<watch::Sender<bool>>);
 
 impl Stop {
+    /// For work that goes on after a signal, because it is brief, or because giving it up would leave more to repair.
+    pub(crate) const NEVER: Self = Self(None);
+    /// For work that needs no request, because a signal drops its action or ends its command.
+    pub(crate) const BY_DROP: Self = Self(None);
+
+    pub(crate) fn on_request() -> Self {
+        Self(Some(watch::Sender::new(false)))
+    }
+
     pub(crate) fn ask(&self) {
-        self.is_asked.set(true);
-        self.wake.notify_one();
+        if let Some(request) = &self.0 {
+            request.send_replace(true);
+        }
+    }
+
+    pub(crate) fn is_asked(&self) -> bool {
+        self.0.as_ref().is_some_and(|request| *request.borrow())
     }
 
     /// Waits until a stop is requested.
     pub(crate) async fn wait_for_request(&self) {
-        self.wake.notified().await;
+        match &self.0 {
+            Some(request) => drop(request.subscribe().wait_for(|is_asked| *is_asked).await),
+            None => std::future::pending().await,
+        }
     }
 }

@@ -7,7 +7,7 @@ use crate::cluster::{ClusterError, Session, quote_name, quote_text};
 use crate::ddl::rewrite::safe_conversions::is_name;
 use crate::plan::facts::TableName;
 pub(crate) use crate::plan::script::passes::EMPTY_TRIGGER_BODY;
-use crate::plan::{GUARD_PREFIX, ShadowTable};
+use crate::plan::{ShadowTable, TriggerKind};
 use crate::sql::{Dialect, SessionSetup, Token, tokens};
 
 /// One of the application's triggers. Its body is read from the servers when it is needed, and never saved: it may hold a secret.
@@ -67,6 +67,13 @@ pub(crate) async fn table_of(
     session.query_with(TRIGGER_TABLE_QUERY, (database, trigger)).await?.scalar()
 }
 
+/// Whether a trigger is as the sender leaves it just before it drops it.
+pub(crate) async fn is_emptied(session: &mut Session, database: &str, trigger: &str) -> Result<bool, ClusterError> {
+    const EMPTIED_QUERY: &str = "SELECT 1 FROM information_schema.triggers WHERE trigger_schema = ? AND BINARY trigger_name = ? \
+                                 AND action_timing = 'AFTER' AND event_manipulation = 'DELETE' AND action_statement = ?";
+    Ok(!session.query_with(EMPTIED_QUERY, (database, trigger, EMPTY_TRIGGER_BODY)).await?.is_empty())
+}
+
 /// The table of a trigger, unless the server loads that trigger last of all on the table.
 pub(crate) async fn table_with_later_triggers(
     session: &mut Session,
@@ -111,7 +118,7 @@ pub(super) async fn list_application_triggers(
     tag: &str,
 ) -> Result<Vec<(OwnTrigger, String)>, ClusterError> {
     let mut all = list_triggers(session, table).await?;
-    all.retain(|(it, _)| !it.name.contains(tag) && !it.name.starts_with(GUARD_PREFIX));
+    all.retain(|(it, _)| !it.name.contains(tag) && TriggerKind::serves_application(&it.name));
     Ok(all)
 }
 

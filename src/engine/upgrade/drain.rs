@@ -3,12 +3,13 @@
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
-use tokio::time::sleep;
 
 use super::runner::Runner;
 use super::steps::StepNote;
 use crate::balancer::{FleetSaved, Trouble};
 use crate::engine::runtime::drain;
+use crate::engine::runtime::signals::Stop;
+use crate::engine::runtime::wait::Wait;
 use crate::event::UpgradeEvent;
 use crate::failure::sentence;
 use crate::plan::AfterDrainTimeout;
@@ -100,7 +101,7 @@ impl Runner<'_> {
     /// Checks the drain, and sets it again if a balancer's reload or restart has lost it: clients would reach an unverified
     /// server. `answers` says whether the node's server is up.
     pub(super) async fn hold_drain(&mut self, name: &str, answers: bool) -> Result<(), String> {
-        let begun = Instant::now();
+        let mut wait = Wait::new("a load balancer to answer", BALANCER_OUTAGE_TIMEOUT, Stop::BY_DROP);
         while let Some(saved) = self.saved_balancer_state(name) {
             let watch = match self.run.fleet.extend(&saved).await {
                 Ok(mut saved) => {
@@ -122,9 +123,7 @@ impl Runner<'_> {
                     }
                     break;
                 }
-                Err(error) if error.trouble == Trouble::Unreachable && begun.elapsed() < BALANCER_OUTAGE_TIMEOUT => {
-                    sleep(POLL_INTERVAL).await
-                }
+                Err(error) if error.trouble == Trouble::Unreachable && wait.pause(POLL_INTERVAL).await.is_ok() => {}
                 // Some balancers report a stopped server only as down, not as drained. Check again once it is back.
                 Err(error) if error.trouble == Trouble::NotObeyed && !answers => {
                     self.hint(name, format!("It is unknown whether it is still drained while it is down: {error}"));

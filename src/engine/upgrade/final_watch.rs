@@ -1,12 +1,11 @@
 //! Monitors the whole cluster for a while after the last node is upgraded.
 
-use std::time::{Duration, Instant};
-
-use tokio::time::sleep;
+use std::time::Duration;
 
 use super::runner::Runner;
 use super::steps::ERROR_LOG_ACCEPT_CODE;
 use crate::cluster::facts::glance_all;
+use crate::engine::runtime::wait::Wait;
 use crate::event::UpgradeEvent;
 use crate::plan::check::faults;
 use crate::plan::facts::{NodeObservation, seen_node, seen_nodes};
@@ -22,7 +21,7 @@ impl Runner<'_> {
     pub(super) async fn watch(&mut self, time: Duration) -> StepResult {
         // Restore the timers first, so that the cluster is watched in its final configuration.
         self.restore_timers().await;
-        let begun = Instant::now();
+        let mut watch = Wait::new("trouble to show", time, self.first_signal.clone()).announced();
         let first = match self.wait_healthy().await {
             Ok(nodes) => nodes,
             Err(reason) => return StepResult::Failed { reason, serving: true },
@@ -33,8 +32,7 @@ impl Runner<'_> {
         }
         let mut last = first.clone();
         let mut longest_queue = 0;
-        while begun.elapsed() < time && !self.is_stopping() {
-            sleep(POLL_INTERVAL.min(time.saturating_sub(begun.elapsed()))).await;
+        while watch.pause(POLL_INTERVAL).await.is_ok() {
             last = glance_all(self.connector).await;
             if !faults(&last, None).is_empty() {
                 match self.wait_healthy().await {
@@ -47,7 +45,7 @@ impl Runner<'_> {
         if time.is_zero() {
             return StepResult::Done { note: String::new(), seconds_milli: 0 };
         }
-        let paused = flow_control_fraction(&first, &last, begun.elapsed());
+        let paused = flow_control_fraction(&first, &last, watch.elapsed());
         let mut words = vec![
             format!("flow control paused writes for {:.1} % of the time", paused * 100.0),
             format!("the longest receive queue was {longest_queue}"),
@@ -83,7 +81,7 @@ impl Runner<'_> {
             words.push("the other logs have no errors".to_owned());
         }
         words.append(&mut unread);
-        let text = format!("Watched for {:.0} s: {}.", begun.elapsed().as_secs_f64(), words.join(", "));
+        let text = format!("Watched for {:.0} s: {}.", watch.elapsed().as_secs_f64(), words.join(", "));
         let kind = UpgradeEvent::Watched { flow_control_paused: paused, longest_queue };
         self.report_all(kind, text.clone());
         self.watched = Some(text);

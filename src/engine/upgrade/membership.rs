@@ -1,13 +1,15 @@
 //! A node is back only if the others count it. One that is a cluster of its own looks healthy, and takes writes.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde_json::json;
-use tokio::time::sleep;
 
 use super::hosts::Command;
 use super::runner::{APART_NOTE_KEY, Runner};
 use crate::cluster::Members;
+use crate::engine::runtime::signals::Stop;
+use crate::engine::runtime::wait::Wait;
+use crate::retry::{Backoff, retry};
 
 /// How long the nodes' views may differ while a member joins or leaves.
 const VIEW_AGREEMENT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -15,12 +17,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 impl Runner<'_> {
     pub(super) async fn require_membership(&self, name: &str) -> Result<(), String> {
-        let begun = Instant::now();
+        let mut wait = Wait::new("the nodes to agree on the members", VIEW_AGREEMENT_TIMEOUT, Stop::BY_DROP);
         while !Members::read(self.connector).await.is_in_majority_with_peer(name) {
-            if begun.elapsed() > VIEW_AGREEMENT_TIMEOUT {
-                return Err(format!("The other nodes do not count {name} as a member."));
-            }
-            sleep(POLL_INTERVAL).await;
+            wait.pause(POLL_INTERVAL).await.map_err(|_| format!("The other nodes do not count {name} as a member."))?;
         }
         Ok(())
     }
@@ -28,11 +27,8 @@ impl Runner<'_> {
     /// Drains and stops the node if it is a cluster of its own: clients may also reach it past the balancers. Returns
     /// what to tell the operator.
     pub(super) async fn isolate_if_apart(&mut self, name: &str) -> Option<String> {
-        for _ in 0..5 {
-            if !Members::read(self.connector).await.is_in_other_component(name) {
-                return None;
-            }
-            sleep(POLL_INTERVAL).await;
+        if !retry!(5, Backoff::Steady(100), Members::read(self.connector).await.is_in_other_component(name), true) {
+            return None;
         }
         self.run.writer.avoid_node(Some(name)).await;
         let mut text = format!("{name} has become a cluster of its own.");

@@ -3,10 +3,12 @@
 use std::time::{Duration, Instant};
 
 use serde_json::json;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use super::runner::{REBOOT_NOTE_KEY, Reboot, Runner};
 use super::steps::StepNote;
+use crate::engine::runtime::signals::Stop;
+use crate::engine::runtime::wait::Wait;
 use crate::event::{Event, UpgradeEvent};
 use crate::host::Outcome;
 
@@ -37,7 +39,7 @@ impl Runner<'_> {
         }
         self.run.reporter.report(Event::Waiting { text: format!("The host of {name} reboots.") });
         let limit = self.settings.upgrade.command_timeout;
-        if timeout(limit, self.wait_for_new_boot(name, &from)).await.is_err() {
+        if !self.has_new_boot_within(name, &from, limit).await {
             self.write_note(name, REBOOT_NOTE_KEY, note(false)).await?;
             return Err(format!(
                 "The host of {name} shows no new boot after {} s (`command_timeout`). Look at its console, then resume.",
@@ -53,11 +55,9 @@ impl Runner<'_> {
         // The command's connection may never learn that its host is gone.
         let finished = tokio::select! {
             finished = self.hosts.reboot(name, from) => finished,
-            () = self.wait_for_new_boot(name, from) => return Ok(()),
+            true = self.has_new_boot_within(name, from, self.settings.upgrade.command_timeout) => return Ok(()),
         };
-        if finished.outcome == Outcome::Succeeded
-            || timeout(HOST_SHUTDOWN_TIMEOUT, self.wait_for_new_boot(name, from)).await.is_ok()
-        {
+        if finished.outcome == Outcome::Succeeded || self.has_new_boot_within(name, from, HOST_SHUTDOWN_TIMEOUT).await {
             return Ok(());
         }
         match self.hosts.read_boot(name).await {
@@ -69,12 +69,15 @@ impl Runner<'_> {
         }
     }
 
-    async fn wait_for_new_boot(&self, name: &str, from: &str) {
-        loop {
-            sleep(POLL_INTERVAL).await;
-            if self.hosts.read_boot(name).await.is_ok_and(|boot| boot.id != from) {
-                return;
+    async fn has_new_boot_within(&self, name: &str, from: &str, limit: Duration) -> bool {
+        let mut wait = Wait::new(format!("the host of {name} to reboot"), limit, Stop::BY_DROP).announced();
+        while wait.pause(POLL_INTERVAL).await.is_ok() {
+            // A host that is going down may never answer.
+            let boot = timeout(limit.saturating_sub(wait.elapsed()), self.hosts.read_boot(name)).await;
+            if matches!(boot, Ok(Ok(boot)) if boot.id != from) {
+                return true;
             }
         }
+        false
     }
 }

@@ -2,12 +2,14 @@
 
 use std::time::{Duration, Instant};
 
-use tokio::time::sleep;
+use tokio::time::timeout;
 
 use super::hosts::Command;
 use super::runner::{APART_NOTE_KEY, REBOOT_NOTE_KEY, Reboot, Runner};
 use super::steps::StepNote;
 use crate::cluster::facts::glance_all;
+use crate::engine::runtime::signals::Stop;
+use crate::engine::runtime::wait::Wait;
 use crate::event::UpgradeEvent;
 use crate::host::{Finished, Output};
 use crate::plan::check::{faults, faults_of, sentences};
@@ -42,6 +44,7 @@ impl Runner<'_> {
         self.shorten_timers().await?;
         let limit = self.settings.upgrade.command_timeout;
         let begun = Instant::now();
+        let mut wait = Wait::new(format!("the server of {name} to stop"), limit, Stop::BY_DROP).announced();
         if node.facts.is_ok() {
             self.stopped_at = Some(begun);
         }
@@ -63,10 +66,7 @@ impl Runner<'_> {
                     "Its server still answers. Does `stop` in [upgrade] stop this one? The run waits for that.",
                 );
             }
-            if begun.elapsed() > limit {
-                return Err(format!("{name} still answers after its stop command."));
-            }
-            sleep(POLL_INTERVAL).await;
+            wait.pause(POLL_INTERVAL).await.map_err(|_| format!("{name} still answers after its stop command."))?;
         }
         self.wait_ended(name, process, begun + limit).await?;
         self.wait_left(name).await?;
@@ -78,7 +78,8 @@ impl Runner<'_> {
 
     /// Waits until the other nodes are healthy and no longer count the stopped node, which must happen before it rejoins.
     async fn wait_left(&self, name: &str) -> Result<(), String> {
-        let begun = Instant::now();
+        let mut wait =
+            Wait::new(format!("the other nodes to go on without {name}"), LEAVE_NOTICED_TIMEOUT, Stop::BY_DROP);
         loop {
             let nodes = glance_all(self.connector).await;
             let faults = faults(&nodes, Some(name));
@@ -87,14 +88,13 @@ impl Runner<'_> {
             if faults.is_empty() && left {
                 return Ok(());
             }
-            if begun.elapsed() > LEAVE_NOTICED_TIMEOUT {
+            if wait.pause(POLL_INTERVAL).await.is_err() {
                 let still = if left { "" } else { " They still count it as a member." };
                 return Err(format!(
                     "The rest of the cluster is not healthy without {name}.{still} {}",
                     sentences(&faults)
                 ));
             }
-            sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -163,9 +163,9 @@ impl Runner<'_> {
             let work = self.command(name, Command::Start);
             tokio::pin!(work);
             loop {
-                tokio::select! {
-                    finished = &mut work => break finished,
-                    () = sleep(LOG_EVERY) => self.report_progress(name, begun).await,
+                match timeout(LOG_EVERY, &mut work).await {
+                    Ok(finished) => break finished,
+                    Err(_) => self.report_progress(name, begun).await,
                 }
             }
         };
@@ -182,6 +182,8 @@ impl Runner<'_> {
     /// Waits until the node has had its state transfer and rejoined the cluster. Returns the kind of transfer.
     pub(super) async fn join(&mut self, name: &str) -> StepNote {
         let begun = Instant::now();
+        let mut wait =
+            Wait::new(format!("{name} to join"), self.settings.upgrade.join_timeout, Stop::BY_DROP).announced();
         let mut read_at = Instant::now();
         let mut last_log: Option<(Instant, String)> = None;
         loop {
@@ -189,7 +191,7 @@ impl Runner<'_> {
             if node.facts.as_ref().is_ok_and(has_joined) {
                 break;
             }
-            if begun.elapsed() > self.settings.upgrade.join_timeout {
+            if wait.is_overdue() {
                 let log = self.error_log_summary(name).await;
                 return Err(format!("{name} did not come back in time. {}{log}", sentences(&faults_of(&node))));
             }
@@ -211,7 +213,7 @@ impl Runner<'_> {
                     self.report_reading(name, &reading, begun);
                 }
             }
-            sleep(POLL_INTERVAL).await;
+            let _ = wait.pause(POLL_INTERVAL).await;
         }
         self.require_membership(name).await?;
         // A service manager's start lasts through the state transfer.

@@ -20,6 +20,7 @@ use crate::engine::Signals;
 use crate::engine::runtime::active_run::ActiveRun;
 use crate::engine::runtime::journal_writer::JournalError;
 use crate::engine::runtime::pacer::{Pacer, Passage, WaitReasons};
+use crate::engine::runtime::signals::Stop;
 use crate::event::{self, UpgradeEvent};
 use crate::failure::{ExitCode, Failure};
 use crate::plan::check::{Verdict, faults_of};
@@ -74,6 +75,8 @@ pub(super) struct Runner<'a> {
     failed_at: Option<String>,
     /// The number of stop signals received. The first stops at a safe point, the second at once.
     pub(super) signals: watch::Receiver<u8>,
+    /// Ends the waits that are such safe points.
+    pub(super) first_signal: Stop,
     /// Describes the last stop signal, for the message that says why the run stopped.
     cause: watch::Receiver<String>,
     pacer: Pacer,
@@ -102,7 +105,8 @@ impl<'a> Runner<'a> {
         record: Vec<Entry>,
         pacer: Pacer,
     ) -> Result<Self, Failure> {
-        let (signals, cause) = listen_for_stop_signals()?;
+        let first_signal = Stop::on_request();
+        let (signals, cause) = listen_for_stop_signals(first_signal.clone())?;
         Ok(Self {
             settings,
             connector,
@@ -118,6 +122,7 @@ impl<'a> Runner<'a> {
             touched: false,
             failed_at: None,
             signals,
+            first_signal,
             cause,
             pacer,
             run,
@@ -409,11 +414,6 @@ impl<'a> Runner<'a> {
         self.run.reporter.hint_about(node, text);
     }
 
-    /// Whether somebody asked to stop.
-    pub(super) fn is_stopping(&self) -> bool {
-        *self.signals.borrow() > 0
-    }
-
     async fn finish(mut self, ending: Ending) -> Result<String, Failure> {
         self.restore_timers().await;
         let noun = self.plan.noun();
@@ -653,7 +653,7 @@ pub(super) async fn observe_node_progress(
 }
 
 /// Counts the signals that ask to stop, and keeps the last one's cause.
-fn listen_for_stop_signals() -> Result<(watch::Receiver<u8>, watch::Receiver<String>), Failure> {
+fn listen_for_stop_signals(first: Stop) -> Result<(watch::Receiver<u8>, watch::Receiver<String>), Failure> {
     let mut signals = Signals::listen()?;
     let ((count, counted), (cause, known)) = (watch::channel(0_u8), watch::channel(String::new()));
     tokio::spawn(async move {
@@ -662,6 +662,7 @@ fn listen_for_stop_signals() -> Result<(watch::Receiver<u8>, watch::Receiver<Str
             // A closing terminal may send SIGHUP twice, which must not count as a second Ctrl-C.
             if !(signals.is_hangup() && *count.borrow() > 0) {
                 cause.send_replace(signals.cause());
+                first.ask();
                 count.send_modify(|count| *count = count.saturating_add(1));
             }
         }

@@ -6,9 +6,9 @@
 
 use std::time::{Duration, Instant};
 
-use tokio::time::sleep;
-
 use super::runner::Runner;
+use crate::engine::runtime::signals::Stop;
+use crate::engine::runtime::wait::Wait;
 use crate::host::quote;
 use crate::plan::facts::NodeObservation;
 use crate::upgrade::{End, OwnSettings, Process, read_log, shutdown_outcome};
@@ -55,6 +55,9 @@ impl Runner<'_> {
 
     /// Waits until it is certain that the server has ended.
     pub(super) async fn wait_ended(&self, name: &str, process: Option<u32>, deadline: Instant) -> Result<(), String> {
+        // What is seen at the deadline may still have to last, before it is trusted.
+        let limit = deadline.saturating_duration_since(Instant::now()) + 2 * STABLE_BEFORE_TRUSTED;
+        let mut wait = Wait::new(format!("the process of {name} to end"), limit, Stop::BY_DROP);
         let mut last = None;
         let mut since = Instant::now();
         loop {
@@ -88,7 +91,7 @@ impl Runner<'_> {
                          that prints the log back to the last start, then resume."
                     ));
                 }
-                _ => sleep(POLL_INTERVAL).await,
+                _ => wait.pause(POLL_INTERVAL).await.map_err(|why| format!("{why} Nothing was installed."))?,
             }
         }
     }

@@ -4,11 +4,12 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use serde_json::json;
-use tokio::time::sleep;
 
 use super::runner::{OLD_SETTINGS_NOTE_KEY, Runner, SCHEMA_DIFF_NOTE_KEY};
 use super::{observe, schema_fingerprint};
 use crate::cluster::facts::glance_all;
+use crate::engine::runtime::signals::Stop;
+use crate::engine::runtime::wait::Wait;
 use crate::event::{Event, UpgradeEvent};
 use crate::failure::sentence;
 use crate::plan::check::{faults, faults_of, sentences};
@@ -282,7 +283,7 @@ impl Runner<'_> {
             if last.is_empty() || self.plan.accepts(SCHEMA_DIFFERS_ACCEPT_CODE) {
                 return Ok(schema_fingerprint::fingerprints_of_node(all, name));
             }
-            sleep(3 * POLL_INTERVAL).await;
+            Wait::new("DDL to reach all nodes", 3 * POLL_INTERVAL, Stop::BY_DROP).sit_out().await;
         }
         Err(format!(
             "The nodes no longer have the same schema since the restart of {name}: {}. `schema verify --users` shows how. \
@@ -293,7 +294,8 @@ impl Runner<'_> {
 
     /// Waits until the node is Synced with an empty apply queue, in three samples in a row.
     pub(super) async fn catch_up(&mut self, name: &str) -> StepNote {
-        let begun = Instant::now();
+        let mut wait =
+            Wait::new(format!("{name} to catch up"), self.settings.upgrade.join_timeout, Stop::BY_DROP).announced();
         let (mut good, mut longest) = (0, 0);
         let mut reported = Instant::now();
         while good < 3 {
@@ -303,7 +305,7 @@ impl Runner<'_> {
             let faults = faults_of(&node);
             let there = faults.is_empty() && queue == Some(0);
             good = if there { good + 1 } else { 0 };
-            if begun.elapsed() > self.settings.upgrade.join_timeout {
+            if good < 3 && wait.pause(POLL_INTERVAL / 2).await.is_err() {
                 let queue = queue.map_or("unknown".to_owned(), |queue| queue.to_string());
                 return Err(format!("{name} did not catch up in time: its queue is {queue}. {}", sentences(&faults)));
             }
@@ -311,11 +313,8 @@ impl Runner<'_> {
                 reported = Instant::now();
                 self.run.reporter.report(Event::CatchUpProgress { node: name.to_owned(), queue });
             }
-            if good < 3 {
-                sleep(POLL_INTERVAL / 2).await;
-            }
         }
-        let seconds = begun.elapsed().as_secs_f64();
+        let seconds = wait.elapsed().as_secs_f64();
         self.run.reporter.report(Event::CaughtUp { node: name.to_owned(), seconds, queue: longest });
         Ok(String::new())
     }
@@ -329,10 +328,10 @@ impl Runner<'_> {
 
     /// Lets the node serve for the settle time, and checks that it stays healthy.
     pub(super) async fn settle(&mut self, name: &str) -> StepNote {
-        let until = Instant::now() + self.settings.upgrade.settle;
+        let mut wait =
+            Wait::new(format!("{name} to settle"), self.settings.upgrade.settle, self.first_signal.clone()).announced();
         let mut looked = Instant::now();
-        while Instant::now() < until && !self.is_stopping() {
-            sleep((until - Instant::now()).min(POLL_INTERVAL)).await;
+        while wait.pause(POLL_INTERVAL).await.is_ok() {
             if looked.elapsed() > Duration::from_secs(2) {
                 looked = Instant::now();
                 let faults = faults_of(&self.look_at(name).await);
@@ -361,22 +360,17 @@ impl Runner<'_> {
 
     /// Waits briefly for all nodes to be healthy, and returns their observations.
     pub(super) async fn wait_healthy(&self) -> Result<Vec<NodeObservation>, String> {
-        let begun = Instant::now();
+        let mut wait = Wait::new("all nodes to be healthy", TRANSIENT_STATE_TIMEOUT, self.first_signal.clone());
         loop {
             let nodes = glance_all(self.connector).await;
             let faults = faults(&nodes, None);
             if faults.is_empty() {
                 return Ok(nodes);
             }
-            let limit = if seen_nodes(&nodes).count() < nodes.len() {
-                UNREACHABLE_NODE_TIMEOUT
-            } else {
-                TRANSIENT_STATE_TIMEOUT
-            };
-            if begun.elapsed() > limit || self.is_stopping() {
+            let has_lost_node = seen_nodes(&nodes).count() < nodes.len() && wait.elapsed() > UNREACHABLE_NODE_TIMEOUT;
+            if has_lost_node || wait.pause(POLL_INTERVAL).await.is_err() {
                 return Err(format!("The cluster is not healthy. {}", sentences(&faults)));
             }
-            sleep(POLL_INTERVAL).await;
         }
     }
 }

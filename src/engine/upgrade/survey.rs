@@ -14,7 +14,9 @@ use crate::cluster::journal::{Journal, RunRow};
 use crate::cluster::{ClusterError, Connector};
 use crate::config::Settings;
 use crate::engine::open_run;
+use crate::engine::runtime::signals::Stop;
 use crate::engine::runtime::upgrade_record::UpgradeRecord;
+use crate::engine::runtime::wait::Wait;
 use crate::host::{Finished, Outcome, Shell, Template, Values, quote};
 use crate::join::join_all;
 use crate::plan::facts::{NodeObservation, seen_node};
@@ -123,7 +125,7 @@ pub(super) async fn gather(
 async fn observe_with_rates(connector: &Connector) -> Vec<NodeObservation> {
     let earlier = glance_all(connector).await;
     let begun = tokio::time::Instant::now();
-    tokio::time::sleep(SAMPLE_INTERVAL).await;
+    Wait::new("a second reading", SAMPLE_INTERVAL, Stop::BY_DROP).sit_out().await;
     let mut now = glance_all(connector).await;
     observe::compute_rates(&mut now, &earlier, begun.elapsed());
     now

@@ -1,7 +1,7 @@
 //! Whether a statement visibly changes a definition, and whether it is safe to send again. A run needs both when the server's
 //! answer was lost.
 
-use crate::ddl::ast::{Body, Kind, Operation, PartitionOp, Statement};
+use crate::ddl::ast::{Body, Operation, PartitionOp, Resend, Statement};
 use crate::ddl::model::{Applied, Table};
 use crate::plan::Idempotence;
 
@@ -59,19 +59,17 @@ fn always_changes_definition(operation: &Operation) -> bool {
 /// Whether a statement may be sent again when no definition shows whether it ran. Only definitions and maintenance qualify: a
 /// repeat must not discard rows, swap names back or restart a sequence.
 fn repeatable(tree: &Statement) -> bool {
-    const REPEATABLE_KIND_PREFIXES: &[&str] =
-        &["alter_", "create_", "drop_", "rename_user", "optimize_", "analyze_", "grant", "revoke"];
     let once = match &tree.body {
         // A second CREATE OR REPLACE would discard the rows written since the first.
         Body::CreateTable(create) => create.or_replace || !create.unknown.is_empty(),
-        Body::Sequence(sequence) => sequence.or_replace || tree.kind == Kind::AlterSequence,
+        Body::Sequence(sequence) => sequence.or_replace,
         Body::CreateIndex(create) => !create.unknown.is_empty(),
         Body::DropIndex(drop) => !drop.unknown.is_empty(),
         Body::AlterTable(alter) => alter.operations().any(is_unsafe_to_repeat),
         Body::Opaque => true,
         _ => false,
     };
-    !once && REPEATABLE_KIND_PREFIXES.iter().any(|head| tree.kind.name().starts_with(head))
+    !once && tree.kind.resend() == Resend::Again
 }
 
 /// Whether the statement may change objects of its database that are not among its tables: a routine, a trigger, or a table under

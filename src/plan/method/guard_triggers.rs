@@ -1,6 +1,6 @@
 //! The names and SQL of guards: temporary triggers that enforce the conditions of RSU.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use sha2::{Digest, Sha256};
 
@@ -8,7 +8,7 @@ use super::temporary_names::GUARD_PREFIX;
 use crate::ddl::{Guard, Reason, parse};
 use crate::plan::check::missing_privilege;
 use crate::plan::facts::{NodeFacts, TableName};
-use crate::plan::{GuardObject, TableGuards, needs};
+use crate::plan::{GuardObject, TableGuards, TriggerKind, needs};
 use crate::sql::{Dialect, quote_name as quote};
 
 impl TableGuards {
@@ -42,7 +42,7 @@ impl TableGuards {
         }
         let (mut triggers, mut local) = (Vec::new(), Vec::new());
         for (number, ((of_changed, _, _, on, moment), body)) in bodies.into_iter().enumerate() {
-            let name = format!("{GUARD_PREFIX}{digest}_{}", number + 1);
+            let name = TriggerKind::Guard.name(&digest, number + 1);
             // A new trigger fires after the table's existing ones, so it checks the row as they have changed it.
             let create = format!(
                 "CREATE OR REPLACE TRIGGER {}.{} {moment} ON {}.{} FOR EACH ROW BEGIN{body} END",
@@ -56,6 +56,15 @@ impl TableGuards {
         }
         let fence = guards.iter().any(|guard| matches!(guard, Guard::Fence { .. }));
         Some(Self { table: table.clone(), tables, triggers, local, fence })
+    }
+
+    /// The guarded table, and the parents that have triggers too.
+    pub(crate) fn tables_with_triggers(&self, dialect: Dialect) -> Vec<TableName> {
+        let on = |trigger: &GuardObject| {
+            let table = parse(&trigger.create, dialect).objects.into_iter().nth(1)?;
+            Some(TableName::new(&trigger.database, table.name.value))
+        };
+        Vec::from_iter(BTreeSet::from_iter(self.triggers.iter().chain(&self.local).filter_map(on)))
     }
 
     /// Why guard triggers cannot be used on a table: replicated rows would bypass them, or the account lacks a privilege.

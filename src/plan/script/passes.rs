@@ -227,7 +227,10 @@ impl Script<'_> {
         self.drop_triggers(UNGUARD_COMMENT, guards().flat_map(|it| it.triggers.iter().chain(&it.local)).rev());
         for table in guards().flat_map(|it| &it.tables) {
             let sql = format!("DROP TABLE IF EXISTS {}", TableName::new(&table.database, &table.name).quoted());
-            self.add(ScriptLine::new(Route::Toi, UNGUARD_COMMENT, &sql));
+            let line = ScriptLine::new(Route::Toi, UNGUARD_COMMENT, &sql);
+            self.add(
+                line.with_run_time_note("How it names the guarded table, whose cached statements may still use it."),
+            );
         }
     }
 

@@ -12,7 +12,7 @@ use crate::ddl::model::BaseType;
 use crate::dml::{Chunks, narrowed};
 use crate::plan::facts::TableName;
 use crate::plan::method::temporary_names::SWAP_BACK_TAG;
-use crate::plan::{GUARD_PREFIX, LateCheck, SHADOW_TABLE_PREFIX, Values};
+use crate::plan::{LateCheck, SHADOW_TABLE_PREFIX, TriggerKind, Values};
 use crate::quirk::Quirk;
 use crate::sql::quote_name;
 
@@ -54,7 +54,7 @@ pub struct Mirror {
 impl Mirror {
     fn of(tag: &str, (event, body): (&str, String)) -> Self {
         Self {
-            trigger: format!("{GUARD_PREFIX}m{tag}_{}", event.to_ascii_lowercase()),
+            trigger: TriggerKind::Mirror.name(tag, event.to_ascii_lowercase()),
             event: event.to_owned(),
             body: format!("BEGIN {} {body} END", idle_without_shadow(tag)),
         }
@@ -62,8 +62,9 @@ impl Mirror {
 
     /// The `body` of the mirror trigger of this name, with today's handlers in the place of those of earlier releases.
     pub(crate) fn with_current_handlers(trigger: &str, body: &str) -> String {
-        let rest = trigger.strip_prefix(GUARD_PREFIX).and_then(|rest| rest.strip_prefix('m'));
-        let Some((tag, _)) = rest.and_then(|rest| rest.rsplit_once('_')) else { return body.to_owned() };
+        let Some((TriggerKind::Mirror | TriggerKind::SwapBackMirror, tag)) = TriggerKind::read(trigger) else {
+            return body.to_owned();
+        };
         let retry = unsafe_handler::OLD_RETRY_HANDLER_PREFIX
             .replace("SET STATEMENT", &format!("SET {FITS_VARIABLE} = FALSE; SET STATEMENT"));
         body.replacen(unsafe_handler::MIRROR_HANDLER, &idle_without_shadow(tag), 1)

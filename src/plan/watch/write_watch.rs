@@ -13,7 +13,7 @@ use crate::ddl::Reason;
 use crate::plan::facts::TableName;
 use crate::plan::shadow_table::swaps::FOREIGN_KEY_GAP;
 use crate::plan::{
-    Analysis, Execution, FencedSource, GUARD_PREFIX, KeyFence, Method, PlannedStatement, Situation, Strategy, Watch,
+    Analysis, Execution, FencedSource, KeyFence, Method, PlannedStatement, Situation, Strategy, TriggerKind, Watch,
 };
 use crate::reason_code::ReasonCode;
 use crate::text::{seconds, thousands};
@@ -443,7 +443,7 @@ impl WantedWatch {
         let digest = hex::encode(
             &Sha256::digest(format!("{table} {}", if *purpose == Purpose::Lock { 0 } else { number + 1 }))[..4],
         );
-        let name = format!("{GUARD_PREFIX}w{digest}");
+        let name = format!("{}{digest}", TriggerKind::Watch.prefix());
         let records = home.map(|home| RecordTable { home, watch: &name });
         let triggers = WatchTriggers { name: &name, table, records, fenced, replayed: replay }.objects();
         Watch {

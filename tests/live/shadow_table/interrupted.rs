@@ -1,24 +1,58 @@
-//! A copy meets Ctrl-C, or a disk that fills.
+//! A copy meets Ctrl-C, a disk that fills, or a long statement that looks like one of its own.
 
 use std::path::Path;
 use std::process::Command;
 
 use galera_schema::sandbox::{Error, Options, Scoped};
 use libtest_mimic::Completion;
+use mysql_async::prelude::Queryable;
 
-use super::{apply, loaded};
-use crate::folders::value;
+use super::{apply, loaded, schema_under};
+use crate::folders::{assert_says, value};
 use crate::resume::Running;
 use crate::running::{assert_equal, assert_same_rows};
-use crate::support::{Test, all_caught_up, database, schema, shared};
+use crate::support::{Test, all_caught_up, database, schema, shared, until};
 use crate::terminal::Terminal;
 
 pub fn tests() -> Vec<Test> {
-    vec![test!(Full, ctrl_c_asks_whether_to_drop_the_copy), test!(Full, a_copy_waits_for_a_full_disk)]
+    vec![
+        test!(Full, ctrl_c_asks_whether_to_drop_the_copy),
+        test!(Full, a_copy_waits_for_a_full_disk),
+        test!(Full, no_statement_holds_a_swap_for_good),
+    ]
 }
 
 const TABLE: &str = "CREATE TABLE t (id INT PRIMARY KEY, n INT); INSERT INTO t SELECT seq, seq FROM seq_1_to_5000";
 const WIDEN: &str = "ALTER TABLE t MODIFY n BIGINT";
+
+async fn no_statement_holds_a_swap_for_good() -> Result<(), Error> {
+    let sandbox = shared().await;
+    let node = &sandbox.nodes()[1];
+    loaded(&sandbox, "st_marker", TABLE).await;
+    let start = async |sql: &'static str| {
+        let mut client = node.connect().await.unwrap();
+        let thread = client.id();
+        let running = tokio::spawn(async move { client.query_drop(sql).await });
+        let sleeps =
+            format!("SELECT 1 FROM information_schema.processlist WHERE id = {thread} AND state = 'User sleep'");
+        until("the client sleeps", async || node.value(&sleeps).await.unwrap().is_some()).await;
+        (thread, running)
+    };
+
+    let (thread, query) = start("SELECT SLEEP(170), '!galera_'").await;
+    schema(&sandbox, &[&apply("st_marker", WIDEN)[..], &["--yes"]].concat()).expect_code(0);
+    assert!(!query.is_finished(), "the run has waited for a client's query");
+    node.execute(&format!("KILL {thread}")).await?;
+
+    // DDL could be that of a killed run, so the run waits for it, says so, and gives up.
+    let (thread, _) = start("CREATE TEMPORARY TABLE st_marker.s SELECT SLEEP(170) AS a, '!galera_' AS b").await;
+    let change = [&apply("st_marker", "ALTER TABLE t MODIFY id BIGINT")[..], &["--yes"]].concat();
+    let stopped = schema_under(&sandbox, "drain_timeout = \"1s\"", &change).expect_code(6);
+    assert_says(&stopped, &["Gave up after waiting 10 s", &format!("(thread {thread})")]);
+    node.execute(&format!("KILL {thread}")).await?;
+    schema(&sandbox, &["resume", "--yes"]).expect_code(0);
+    Ok(())
+}
 
 async fn ctrl_c_asks_whether_to_drop_the_copy() -> Result<(), Error> {
     let sandbox = shared().await;

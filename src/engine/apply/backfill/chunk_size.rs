@@ -69,11 +69,6 @@ impl ChunkSize {
     pub(super) fn limit(&mut self, rows: u64) {
         self.most = rows.clamp(1, self.most);
     }
-
-    /// After the server has refused a write set as too large.
-    pub(crate) fn shrink_after_too_large(&mut self) {
-        self.limit(self.size() / 2);
-    }
 }
 
 #[cfg(test)]

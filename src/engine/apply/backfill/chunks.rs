@@ -15,8 +15,7 @@ use super::scope::Scope;
 use super::throttle::Throttle;
 use super::walk::KeyWalk;
 use super::{
-    Count, PROGRESS_INTERVAL, Retries, WSREP_ON_QUERY, begin_sql, lock_rows, needs_session_state, report_started,
-    row_lock_query,
+    Count, PROGRESS_INTERVAL, WSREP_ON_QUERY, begin_sql, lock_rows, needs_session_state, report_started, row_lock_query,
 };
 use crate::cluster::{ClusterError, Outcome, Rows, Session};
 use crate::dml::{Chunks, Head, Verb};
@@ -73,23 +72,15 @@ pub(super) async fn run_in(
     let (start, locking) = (ChunkStart::of(open, statement), row_lock_query(cx.plan, statement, true));
     let mut divided = Divided { statement, parts, marks, start, locking, row_count: open.row_count, walk };
     let (started, mut reported, mut throttle) = (Instant::now(), Instant::now(), Throttle::new());
-    let mut retries = Retries::default();
     while !done {
         cx.request.is_half_way = divided.walk.last_done_key().is_some();
+        let rows = divided.walk.size.size();
         match divided.next_chunk(cx, open, count).await {
-            Ok(total) => (count, done, retries) = (total, divided.walk.is_done(), Retries::default()),
-            Err(error) if retries.allow(&error) => {
-                open.session.roll_back().await?;
-                divided.walk.size.shrink_after_conflict();
-                retries.back_off().await;
+            Ok(total) => (count, done) = (total, divided.walk.is_done()),
+            Err(error) => {
+                divided.walk.recover(&mut open.session, rows, error).await?;
                 continue;
             }
-            Err(error) if divided.walk.can_shrink_for(&error) => {
-                open.session.roll_back().await?;
-                divided.walk.size.shrink_after_too_large();
-                continue;
-            }
-            Err(error) => return Err(error),
         }
         if reported.elapsed() > PROGRESS_INTERVAL {
             reported = Instant::now();

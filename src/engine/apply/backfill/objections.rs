@@ -7,7 +7,7 @@ use crate::engine::apply::context::migration_session::MigrationSession;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::planner::ChunkCandidate;
 use crate::engine::scratch::session::TRIAL_STATEMENT_TIMEOUT;
-use crate::plan::{Plan, PlannedStatement};
+use crate::plan::{Plan, PlannedStatement, TriggerKind};
 use crate::sql::TableName;
 
 pub(super) struct Trigger {
@@ -23,7 +23,7 @@ pub(super) async fn triggers(nodes: &mut Nodes, table: &TableName) -> Result<Vec
     let rows = nodes.writer_observer().await?.query_with(TRIGGERS, (&table.database, &table.table)).await?;
     let all = rows.iter().map(|row| Ok(Trigger { name: row.get(0)?, before_update: row.get(1)?, body: row.get(2)? }));
     let mut all: Vec<Trigger> = all.collect::<Result<_, ClusterError>>()?;
-    all.retain(|trigger| !trigger.name.starts_with(crate::plan::GUARD_PREFIX));
+    all.retain(|trigger| TriggerKind::serves_application(&trigger.name));
     Ok(all)
 }
 

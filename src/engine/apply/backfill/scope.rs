@@ -3,8 +3,6 @@
 
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
-
 use super::chunk_size::ChunkSize;
 use super::ranges::{Key, Ranges, estimated_rows};
 use super::walk::KeyWalk;
@@ -17,6 +15,8 @@ use crate::engine::apply::context::fence::Watcher;
 use crate::engine::apply::context::migration_session::MigrationSession;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::planner::{child_count_sql, count_matched, rows_examined};
+use crate::engine::runtime::signals::Stop;
+use crate::engine::runtime::wait::Wait;
 use crate::engine::scratch::session::TRIAL_STATEMENT_TIMEOUT;
 use crate::engine::shadow_table::surroundings::definition;
 use crate::plan::{ChunkTime, Deletion, MAX_ROWS_PER_TRANSACTION, MIN_CHUNK_ROWS, Plan, PlannedStatement, RowBytes};
@@ -157,17 +157,17 @@ async fn average_long_value_bytes(
 /// Whether the table is written while the run watches it, on any node. The run's own earlier statements do not count.
 async fn others_write(nodes: &mut Nodes, watcher: &Watcher, table: &TableName) -> Result<bool, ClusterError> {
     let Some(written) = recent_write_time(nodes, table).await? else { return Ok(false) };
-    let (began, before) = (Instant::now(), nodes.last_committed(nodes.writer).await?);
-    sleep(WRITE_SAMPLE_LIMITS.0).await;
+    let mut wait = Wait::new("a write to the table", UPDATE_TIME_TICK_WAIT, Stop::NEVER);
+    let before = nodes.last_committed(nodes.writer).await?;
+    let _ = wait.pause(WRITE_SAMPLE_LIMITS.0).await;
     if nodes.last_committed(nodes.writer).await? <= before + WRITE_SAMPLE_LIMITS.1 {
         return Ok(false);
     }
     while recent_write_time(nodes, table).await? <= Some(written) {
         // Clients wait while a fence is up.
-        if began.elapsed() > UPDATE_TIME_TICK_WAIT || watcher.fence.is_up() {
+        if watcher.fence.is_up() || wait.pause(WRITE_SAMPLE_LIMITS.0 / 3).await.is_err() {
             return Ok(false);
         }
-        sleep(WRITE_SAMPLE_LIMITS.0 / 3).await;
     }
     Ok(true)
 }

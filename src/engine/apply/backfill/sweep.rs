@@ -68,7 +68,7 @@ async fn sweep_once(
     sql: &str,
     parts: &Chunks,
 ) -> Result<u64, ClusterError> {
-    let (mut changed, mut retries, mut throttle) = (0, Retries::default(), Throttle::new());
+    let (mut changed, mut throttle) = (0, Throttle::new());
     let size = ChunkSize::new(ChunkTime::new(cx.plan.policy.max_stall, session.round_trip()));
     let mut walk = KeyWalk::new(Ranges::of(session, parts).await?, size, None, Vec::new());
     while let Some(last) = last_key(session, parts).await? {
@@ -86,20 +86,11 @@ async fn sweep_once(
                         false => walk.adapt_to_work(began.elapsed().saturating_sub(3 * session.round_trip())),
                     }
                     walk.advance_to(end);
-                    (changed, count, retries) = (changed + rows, count + 1, Retries::default());
+                    (changed, count) = (changed + rows, count + 1);
                     throttle.wait(cx, session).await;
                 }
                 Ok(None) => walk.size.shrink_to(MAX_CHANGED_PER_CHUNK),
-                Err(error) if retries.allow(&error) => {
-                    session.roll_back().await?;
-                    walk.size.shrink_after_conflict();
-                    retries.back_off().await;
-                }
-                Err(error) if walk.can_shrink_for(&error) => {
-                    session.roll_back().await?;
-                    walk.size.shrink_after_too_large();
-                }
-                Err(error) => return Err(error),
+                Err(error) => walk.recover(session, walk.size.size(), error).await?,
             }
         }
         // This pass needed only one chunk, so hardly any rows were appended meanwhile.

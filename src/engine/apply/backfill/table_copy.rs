@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::Instant;
 
 use super::chunk_size::ChunkSize;
 use super::copy_session::{Chunk, Copied, CopySession};
@@ -16,13 +16,14 @@ use super::postponed::Postponed;
 use super::ranges::{Key, Ranges, estimated_rows, last_key};
 use super::throttle::Throttle;
 use super::walk::KeyWalk;
-use super::{PROGRESS_INTERVAL, Retries, is_lock_conflict, is_too_large};
+use super::{PROGRESS_INTERVAL, is_lock_conflict};
 use crate::cluster::ClusterError;
 use crate::engine::apply::context::Context;
 use crate::engine::apply::nodes::Nodes;
+use crate::engine::runtime::signals::Stop;
+use crate::engine::runtime::wait::Wait;
 use crate::event::{CopyPace, Event};
 use crate::plan::{ChunkTime, Plan, PlannedStatement, ShadowTable};
-use crate::server_error;
 use crate::sql::without_secrets;
 
 type Attempt = Result<Copied, ClusterError>;
@@ -160,7 +161,9 @@ impl<'a> Copier<'a> {
             walk.advance_to(chunk.end.clone());
             let (mut task, sent, start) = (JoinSet::new(), chunk.clone(), self.next_start.max(Instant::now()));
             task.spawn(async move {
-                sleep_until(start).await;
+                Wait::new("the chunk's turn", start.saturating_duration_since(Instant::now()), Stop::BY_DROP)
+                    .sit_out()
+                    .await;
                 let attempt = copy.copy(&sent).await;
                 (copy, attempt)
             });
@@ -217,7 +220,8 @@ impl<'a> Copier<'a> {
         mut attempt: Attempt,
     ) -> Result<u64, ClusterError> {
         let mut rest = KeyWalk::new(self.ranges.clone(), *size, chunk.after.clone(), chunk.end.clone());
-        let (mut rows, mut retries) = (0, Retries::default());
+        rest.outlasts_conflicts = true;
+        let mut rows = 0;
         loop {
             match attempt {
                 Ok(copied) => {
@@ -226,21 +230,14 @@ impl<'a> Copier<'a> {
                         rest.size.adapt_to_work(chunk.size, work_of(copied.took, rest.size.time));
                     }
                     rest.advance_to(copied.upto);
-                    (rows, retries) = (rows + copied.rows, Retries::default());
+                    rows += copied.rows;
                 }
-                // The rows before a locked one are free, so there is nothing to wait for.
-                Err(error) if error.code() == Some(server_error::LOCK_WAIT_TIMEOUT) && chunk.size > 1 => {
-                    rest.size.shrink_after_conflict();
-                }
-                Err(error) if is_lock_conflict(&error) => {
-                    rest.size.shrink_after_conflict();
-                    if retries.is_conflict_persistent() {
+                Err(error) => {
+                    if rest.is_held_up() {
                         cx.run.reporter.report_waiting(&format!("Clients hold rows of {}.", self.table.table));
                     }
-                    retries.back_off().await;
+                    rest.recover(&mut self.main.session, chunk.size, error).await?;
                 }
-                Err(error) if is_too_large(&error) && chunk.size > 1 => rest.size.limit(chunk.size / 2),
-                Err(error) => return Err(error),
             }
             if rest.is_done() {
                 *size = rest.size;

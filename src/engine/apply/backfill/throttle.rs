@@ -2,13 +2,15 @@
 
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use crate::cluster::facts::disk_of;
 use crate::cluster::{ClusterError, Rows, Session};
 use crate::engine::apply::context::Context;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::step::checkpoint::between_chunks;
+use crate::engine::runtime::signals::Stop;
+use crate::engine::runtime::wait::{Wait, stand_by};
 use crate::text::size;
 use crate::wsrep_status;
 
@@ -79,7 +81,7 @@ impl Throttle {
     pub(crate) async fn wait(&mut self, cx: &mut Context<'_>, session: &mut Session) {
         while let Some(why) = self.full_disk(&mut cx.nodes).await {
             cx.run.reporter.report_waiting(&why);
-            sleep(DISK_INTERVAL).await;
+            stand_by(DISK_INTERVAL).await;
             // This keeps the session alive. If it is lost, the next chunk shows that.
             let _ = session.query("DO 0").await;
             between_chunks(cx, Some(session)).await;
@@ -139,7 +141,7 @@ impl Throttle {
 
 /// Waits up to [`LONGEST_WAIT`] until the node has committed the write set `due`. Returns its position, and whether it lags.
 async fn wait_for_applier(observer: &mut Session, due: u64) -> Result<(u64, bool), ClusterError> {
-    let began = Instant::now();
+    let mut wait = Wait::new("a node to apply the last chunk", LONGEST_WAIT, Stop::NEVER);
     loop {
         let status = observer.wsrep_status().await?;
         let committed = status.number("wsrep_last_committed");
@@ -148,16 +150,15 @@ async fn wait_for_applier(observer: &mut Session, due: u64) -> Result<(u64, bool
         } else {
             status.number("wsrep_local_recv_queue") > MAX_APPLY_QUEUE
         };
-        if !lags || began.elapsed() > LONGEST_WAIT {
+        if !lags || wait.pause(Duration::from_millis(3).max(wait.elapsed() / 10)).await.is_err() {
             return Ok((committed, lags));
         }
-        sleep(Duration::from_millis(3).max(began.elapsed() / 10)).await;
     }
 }
 
 /// Waits while the node runs too many threads, or its redo log is nearly full. Returns `Threads_running`.
 async fn wait_for_load(observer: &mut Session, most_threads: u64) -> Result<u64, ClusterError> {
-    let began = Instant::now();
+    let mut wait = Wait::new("a node's load to fall", LONGEST_WAIT, Stop::NEVER);
     loop {
         let sets = observer.query_all(LOAD_STATUS_QUERY).await?;
         let values: Vec<u64> = sets.iter().flat_map(Rows::iter).filter_map(|row| row.get(1).ok()).collect();
@@ -167,10 +168,9 @@ async fn wait_for_load(observer: &mut Session, most_threads: u64) -> Result<u64,
             [_, age, most_age, ..] if age * 100 > most_age * MAX_REDO_LOG_PERCENT => POLL_INTERVAL / 2,
             _ => Duration::ZERO,
         };
-        if began.elapsed() >= patience {
+        if wait.elapsed() >= patience || wait.pause(Duration::from_millis(10)).await.is_err() {
             return Ok(values.first().copied().unwrap_or(0));
         }
-        sleep(Duration::from_millis(10)).await;
     }
 }
 

@@ -10,7 +10,7 @@ use super::progress::ScanProgress;
 use super::ranges::{estimated_rows, last_key};
 use super::scope::Scope;
 use super::throttle::Throttle;
-use super::{Count, Retries, dialect_of, is_lock_conflict, needs_session_state};
+use super::{Count, dialect_of, is_lock_conflict, is_too_large, needs_session_state};
 use crate::cluster::ClusterError;
 use crate::dml::{Chunks, Verb, change, rows_that_may_fail};
 use crate::engine::apply::context::Context;
@@ -40,7 +40,7 @@ pub(super) async fn run(
     let Some(last) = last_key(&mut open.session, parts).await? else { return Ok(()) };
     let mut walk = Box::pin(scope.walk(&mut cx.nodes, cx.plan, open, (None, last))).await?;
     let (row_count, mut throttle) = (open.row_count, Throttle::new());
-    let (chunk_start, mut retries) = (ChunkStart::of(open, statement), Retries::default());
+    let chunk_start = ChunkStart::of(open, statement);
     let mut progress =
         ScanProgress::new(statement.index, ScanKind::Trial, estimated_rows(&mut open.session, parts).await?, 0);
     let suspects = chunks_that_may_fail(&mut cx.nodes, cx.plan, open, scope).await?;
@@ -68,15 +68,12 @@ pub(super) async fn run(
         match tried {
             Err(error) if error.code().is_none_or(|code| ROW_LEVEL_ERRORS.contains(&code)) => return Err(error),
             Err(error) if error.code() == Some(server_error::DUP_ENTRY) => return Err(error),
-            Err(error) if walk.can_shrink_for(&error) => walk.size.shrink_after_too_large(),
-            Err(error) if retries.allow(&error) => {
-                walk.size.shrink_after_conflict();
-                retries.back_off().await;
+            // At a row that stays locked, or is too large alone, the backfill would fail too, but with the rows before it committed.
+            Err(error) if is_lock_conflict(&error) || is_too_large(&error) => {
+                walk.recover(&mut open.session, walk.size.size(), error).await?;
             }
-            // The backfill would fail at this locked row too, but with the rows before it committed.
-            Err(error) if is_lock_conflict(&error) => return Err(error),
             passed => {
-                (rows, retries) = (rows + passed.unwrap_or(0), Retries::default());
+                rows += passed.unwrap_or(0);
                 progress.report(&cx.run.reporter, rows);
                 walk.adapt_to_work(work);
                 walk.advance_to(end);

@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use super::chunk_size::ChunkSize;
-use super::is_too_large;
 use super::ranges::{Key, Ranges, keys_in};
+use super::{Retries, is_lock_conflict, is_too_large};
 use crate::cluster::{ClusterError, Session};
+use crate::server_error;
 
 pub(crate) struct KeyWalk<'a> {
     ranges: Ranges<'a>,
@@ -16,12 +17,25 @@ pub(crate) struct KeyWalk<'a> {
     next_end: Option<Key>,
     /// How many chunks it has passed.
     pub(super) passed: u64,
+    /// The conflicts with clients since the last chunk that has passed.
+    retries: Retries,
+    /// No number of conflicts ends the walk. A copy can afford that, because its chunks hold nobody up.
+    pub(super) outlasts_conflicts: bool,
 }
 
 impl<'a> KeyWalk<'a> {
     /// The walk over the rows with `after < key <= last`. An empty `last` lies beyond all rows.
     pub(crate) fn new(ranges: Ranges<'a>, size: ChunkSize, after: Option<Key>, last: Key) -> Self {
-        Self { ranges, size, after, last, next_end: None, passed: 0 }
+        Self {
+            ranges,
+            size,
+            after,
+            last,
+            next_end: None,
+            passed: 0,
+            retries: Retries::default(),
+            outlasts_conflicts: false,
+        }
     }
 
     /// The last key that is done.
@@ -61,7 +75,7 @@ impl<'a> KeyWalk<'a> {
     }
 
     pub(crate) fn advance_to(&mut self, end: Key) {
-        (self.after, self.passed) = (Some(end), self.passed + 1);
+        (self.after, self.passed, self.retries) = (Some(end), self.passed + 1, Retries::default());
     }
 
     /// Adapts the size to the server's work on a chunk of the present size.
@@ -82,9 +96,35 @@ impl<'a> KeyWalk<'a> {
         self.fails_on_locked_row().then(|| without_lock_wait(&self.ranges.lock_query(self.last_done_key(), end)))
     }
 
-    /// Whether a chunk has failed for its size, and a smaller one is possible.
-    pub(crate) fn can_shrink_for(&self, error: &ClusterError) -> bool {
-        is_too_large(error) && self.size.size() > 1
+    /// Gets ready to try a smaller chunk, after one of so many `rows` has failed in `session`.
+    ///
+    /// # Errors
+    /// The chunk's own error, unless it was too large or has met a client, and may be repeated.
+    pub(super) async fn recover(
+        &mut self,
+        session: &mut Session,
+        rows: u64,
+        error: ClusterError,
+    ) -> Result<(), ClusterError> {
+        if is_too_large(&error) && rows > 1 {
+            self.size.limit(rows / 2);
+            return session.roll_back().await;
+        }
+        if !(is_lock_conflict(&error) && (self.outlasts_conflicts || self.retries.are_left())) {
+            return Err(error);
+        }
+        session.roll_back().await?;
+        self.size.shrink_after_conflict();
+        // The rows before a locked one are free. A walk whose attempts are limited pauses anyway, or it would use them up.
+        if !(self.outlasts_conflicts && rows > 1 && error.code() == Some(server_error::LOCK_WAIT_TIMEOUT)) {
+            self.retries.back_off().await;
+        }
+        Ok(())
+    }
+
+    /// Whether more than bad luck keeps the next chunk from passing.
+    pub(super) fn is_held_up(&self) -> bool {
+        self.retries.is_conflict_persistent()
     }
 }
 

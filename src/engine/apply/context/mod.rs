@@ -23,8 +23,6 @@ use crate::event::Event;
 use crate::ordering::CLUSTER_HANG;
 use crate::plan::Plan;
 use crate::run::{Answer, Fault, FaultKind, Measured};
-use crate::server_error;
-use crate::sql::SessionSetup;
 use aborts::AbortCounter;
 use copy_state::CopyState;
 use current_pass::CurrentPass;
@@ -112,25 +110,6 @@ impl<'a> Context<'a> {
 
     pub(crate) fn hint(&self, text: impl Into<String>) {
         self.run.reporter.hint(text);
-    }
-
-    /// Sends DDL for the journal's database from there: a replica with `replicate_do_db` goes by the default database.
-    pub(crate) async fn change_journal(&mut self, sql: &str) -> Result<(), ClusterError> {
-        let enter = SessionSetup::in_database(self.nodes.speller.home());
-        self.sender().send_own_ddl(&enter, sql).await
-    }
-
-    /// Creates a helper table in the journal's database if it is missing, and returns its quoted name.
-    pub(crate) async fn ensure_helper_table(&mut self, name: &str, columns: &str) -> Result<String, ClusterError> {
-        let table = format!("{}.{name}", self.run.writer.database());
-        match self.nodes.writer_observer().await?.query(&format!("SELECT 1 FROM {table} LIMIT 0")).await {
-            Err(error) if error.code() == Some(server_error::NO_SUCH_TABLE) => {
-                let create = format!("CREATE TABLE IF NOT EXISTS {table} ({columns}) ENGINE=InnoDB");
-                self.change_journal(&create).await?;
-            }
-            answer => drop(answer?),
-        }
-        Ok(table)
     }
 
     pub(crate) async fn close_sessions(&mut self) {

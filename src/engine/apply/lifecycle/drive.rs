@@ -1,7 +1,6 @@
 //! The main loop of a run: executes the state machine's effects, and feeds results and signals back to it.
 
 use std::collections::BTreeMap;
-use std::rc::Rc;
 use std::time::SystemTime;
 
 use serde_json::{Value, json};
@@ -18,7 +17,10 @@ use crate::engine::runtime::journal_writer::JournalError;
 use crate::engine::runtime::signals::{Signals, Stop};
 use crate::event::Event;
 use crate::plan::{Method, Plan};
-use crate::run::{Action, Answer, Command, Effect, Ending, Fault, FaultKind, Input, Machine, Outcome, State, WayOn};
+use crate::run::{
+    Action, Answer, Command, Effect, Ending, Fault, FaultKind, FollowUp, Input, Intent, Machine, OnSignal, Outcome,
+    State, WayOn,
+};
 
 /// Runs the state machine to its end. Returns the ending, and the node at which the first fault occurred.
 pub(crate) async fn drive(
@@ -90,6 +92,7 @@ async fn run_action(
     command: Command,
 ) -> Vec<Effect> {
     let Command { id, action } = command;
+    let rules = action.rules();
     if action.changes() {
         tracing::info!("Step: {}", action.name());
         match journal(executor, machine.state(), &action).await {
@@ -106,7 +109,7 @@ async fn run_action(
     let lost = executor.cx.run.writer.lost();
     let connector = executor.cx.run.connector.clone();
     let killer = executor.rsu.running();
-    let stop = Rc::new(Stop::default());
+    let stop = Stop::on_request();
     let mut abandoned = false;
     let answer = {
         let work = executor.execute(&state, &action, &stop);
@@ -130,25 +133,22 @@ async fn run_action(
                     if let [Effect::End(_)] = asked[..] {
                         return asked;
                     }
-                    if asked.is_empty() {
-                        if let Action::Begin { .. } | Action::SendBatch { .. } | Action::Toi { .. } | Action::Swap = action {
-                            // Ends the wait of `Begin` for clients to leave, and cancels a statement that is not yet sent.
-                            stop.ask();
-                        }
-                        continue;
-                    }
-                    match (&action, &killer) {
-                        (Action::Release { .. }, Some((node, thread))) => {
+                    match (rules.on_signal, &killer) {
+                        (OnSignal::Asked | OnSignal::Withheld, _) => stop.ask(),
+                        (OnSignal::Finishes, _) => {}
+                        // The machine cancels nothing while an earlier signal is being obeyed.
+                        _ if asked.is_empty() => {}
+                        (OnSignal::Killed, Some((node, thread))) => {
                             stop.ask();
                             if let Err(error) = connector.kill_query(node, *thread).await {
                                 tracing::warn!("The statement could not be stopped: {error}");
                             }
                         }
-                        (Action::Drain { .. }, _) => {
+                        (OnSignal::Recalled, _) => {
                             abandoned = true;
                             stop.ask();
                         }
-                        _ => {
+                        (OnSignal::Dropped, _) | (OnSignal::Killed, None) => {
                             abandoned = true;
                             break Answer::Cancelled;
                         }
@@ -163,8 +163,7 @@ async fn run_action(
     let pass = machine.state().pass;
     let effects = machine.step(Input::Answer(id, answer));
     report_if_verified(&mut executor.cx, machine.state(), &action, pass);
-    if let Action::Toi { .. } = action {
-        // Journal the server's answer: for a statement that changes no visible schema, a survey cannot recover it.
+    if rules.after.contains(&FollowUp::RecordAnswer) {
         let body = journal_entry_body(machine.state(), &executor.turns.out, executor.cx.gtids);
         executor.cx.run.writer.write_behind("toi_answered", body).await;
     }
@@ -218,21 +217,13 @@ async fn journal(executor: &mut Executor<'_>, state: &State, action: &Action) ->
             Ok(())
         }
         Err(JournalError::Lost(text)) => Err(Input::LeaseLost(text)),
-        // An action must not run unless its intent is journalled. Actions that finish work in progress run anyway: a node left
-        // out of rotation is worse than a return that was not recorded.
-        Err(error @ JournalError::Unwritable(_)) => match action {
-            Action::Release { .. }
-            | Action::Kill { .. }
-            | Action::GuardLocally { .. }
-            | Action::CatchUp { .. }
-            | Action::Admit { .. }
-            | Action::HandBack { .. }
-            | Action::Tidy => {
-                executor.cx.hint(error.to_string());
-                Ok(())
-            }
-            _ => Err(Input::Answer(0, Answer::Failed(Fault::new(FaultKind::Failed, error.to_string())))),
-        },
+        Err(error @ JournalError::Unwritable(_)) if action.rules().intent == Intent::Attempted => {
+            executor.cx.hint(error.to_string());
+            Ok(())
+        }
+        Err(error @ JournalError::Unwritable(_)) => {
+            Err(Input::Answer(0, Answer::Failed(Fault::new(FaultKind::Failed, error.to_string()))))
+        }
     }
 }
 

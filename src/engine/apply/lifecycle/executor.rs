@@ -1,11 +1,9 @@
 //! Dispatches each action of the state machine to the code that runs it on the nodes.
 
 use std::collections::BTreeSet;
-use std::rc::Rc;
 use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
-use tokio::time::sleep;
 
 use super::survey::{self, Surveyor};
 use crate::cluster::ClusterError;
@@ -15,18 +13,19 @@ use crate::engine::apply::method::rsu::Rsu;
 use crate::engine::apply::method::{batch, copy, rows, toi, without_default};
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::nodes::procedure_cache::PROCEDURE_CRASH;
+use crate::engine::apply::safeguard::mode::Mode;
 use crate::engine::apply::sender::blockers;
 use crate::engine::apply::shadow_table::keep_old::end_revertible_swaps;
 use crate::engine::apply::step::turn::{self, Turns};
 use crate::engine::apply::step::{
-    checkpoint, conversion_window, guards, members, preflight, stall_limit, temporary_triggers,
+    checkpoint, conversion_window, guards, members, preflight, stall_limit, temporary_triggers, triggers,
 };
 use crate::engine::apply::watch::{catch_up, signs, write_watch};
 use crate::engine::apply::{session, trigger_cache, verify};
 use crate::engine::runtime::signals::Stop;
 use crate::plan::files::footprint::RunFootprint;
 use crate::plan::{Batch, ShadowTable};
-use crate::run::{Action, Answer, Before, Direction, Extent, Goal, State};
+use crate::run::{Action, Answer, Before, Direction, Extent, FollowUp, Goal, Preparation, State};
 
 /// The context of a run, and the drivers that keep something from one action to the next.
 pub(crate) struct Executor<'a> {
@@ -62,32 +61,53 @@ impl<'a> Executor<'a> {
         }
     }
 
-    /// Executes one action of the state machine.
-    pub(crate) async fn execute(&mut self, state: &State, action: &Action, stop: &Rc<Stop>) -> Answer {
-        self.gone_are_out = self.gone_are_out || members::keep_gone_out(&mut self.cx).await;
-        self.cx.nodes.must_go_on = state.nodes.iter().any(|node| !node.in_service());
-        self.cx.nodes.sender.end_series().await;
-        self.cx.nodes.reloads.outdate_all();
-        let is_clean_up = state.goal != Goal::Forward || matches!(action, Action::Tidy | Action::Unguard);
-        self.cx.nodes.procedure_cache.needs_consent = !is_clean_up && !self.cx.plan.accepts(PROCEDURE_CRASH);
-        let may_stop = matches!(action, Action::Toi { .. } | Action::SendBatch { .. } | Action::Swap);
-        self.cx.nodes.sender.stop = may_stop.then(|| Rc::clone(stop));
-        let answer = match Box::pin(self.replace_unsafe_triggers(state, action)).await {
+    /// Executes one action of the state machine, with what its rules put before and after it.
+    pub(crate) async fn execute(&mut self, state: &State, action: &Action, stop: &Stop) -> Answer {
+        let (cx, rules) = (&mut self.cx, action.rules());
+        self.gone_are_out = self.gone_are_out || members::keep_gone_out(cx).await;
+        cx.nodes.mode = Mode::of(rules, state, cx.plan.accepts(PROCEDURE_CRASH), stop);
+        cx.nodes.sender.end_series().await;
+        cx.nodes.reloads.outdate_all();
+        cx.pass.number = state.pass;
+        cx.pacer.meanwhile = state.in_force_while_waiting();
+        note_tables_with_triggers(&mut cx.nodes, cx.pass);
+
+        let answer = match Box::pin(self.prepare(state, rules.before)).await {
             Ok(()) => self.dispatch(state, action, stop).await,
-            Err(error) => answer_for_error(error),
+            Err(answer) => answer,
         };
-        for problem in std::mem::take(&mut self.cx.nodes.sender.purge.problems) {
-            self.cx.hint(problem);
+
+        let cx = &mut self.cx;
+        cx.nodes.mode.pass_point_of_no_return();
+        if rules.after.contains(&FollowUp::Reload) {
+            Box::pin(reload_triggers(cx, action, &answer)).await;
         }
-        members::retry_if_members_changed(&mut self.cx, state, action, answer).await
+        for problem in std::mem::take(&mut cx.nodes.sender.purge.problems) {
+            cx.hint(problem);
+        }
+        members::retry_if_members_changed(cx, state, rules, answer).await
+    }
+
+    async fn prepare(&mut self, state: &State, preparations: &[Preparation]) -> Result<(), Answer> {
+        for preparation in preparations {
+            let cx = &mut self.cx;
+            match preparation {
+                Preparation::FinishDrop => triggers::finish_interrupted_drop(cx, state).await?,
+                Preparation::SafeTriggers => self.replace_unsafe_triggers(state).await.map_err(answer_for_error)?,
+                Preparation::FreshGraph => cx.nodes.speller.invalidate_graph(),
+                Preparation::EndKept | Preparation::BeginPass if !is_pass_starting(state) => {}
+                Preparation::EndKept => end_revertible_swaps(cx).await.map_err(answer_for_error)?,
+                Preparation::BeginPass => before_first_node(cx, state).await?,
+                Preparation::EvictionPause if !cx.runs_node_by_node => {}
+                Preparation::PurgePause | Preparation::EvictionPause => prepare_purge_pause(cx).await,
+            }
+        }
+        Ok(())
     }
 
     /// Before the first step forward. A run that does not rely on such triggers goes on if they cannot be replaced.
-    async fn replace_unsafe_triggers(&mut self, state: &State, action: &Action) -> Result<(), ClusterError> {
-        use Action as A;
-        let is_step =
-            matches!(action, A::Checkpoint(_) | A::Preflight { .. } | A::Clear | A::Copy | A::Swap | A::ChangeRows);
-        if self.has_safe_triggers || !is_step || state.goal != Goal::Forward {
+    async fn replace_unsafe_triggers(&mut self, state: &State) -> Result<(), ClusterError> {
+        if self.has_safe_triggers || state.goal != Goal::Forward {
             return Ok(());
         }
         let statements = &self.cx.plan.statements;
@@ -106,33 +126,14 @@ impl<'a> Executor<'a> {
     fn dispatch<'f>(&'f mut self, state: &'f State, action: &'f Action, stop: &'f Stop) -> LocalBoxFuture<'f, Answer> {
         Box::pin(async move {
             let Self { cx, turns, rsu, surveyor, .. } = self;
-            cx.pass.number = state.pass;
-            cx.pacer.meanwhile = state.in_force_while_waiting();
-            note_tables_with_triggers(&mut cx.nodes, cx.pass);
-            // A roll, pt-osc or a procedure changes the schema past the sender.
-            if matches!(action, Action::Begin { .. } | Action::Swap | Action::Tidy | Action::ChangeRows) {
-                cx.nodes.speller.invalidate_graph();
-            }
-            if matches!(action, Action::Preflight { .. } | Action::Clear | Action::ChangeRows)
-                && is_pass_starting(state)
-                && let Err(error) = Box::pin(end_revertible_swaps(cx)).await
-            {
-                return answer_for_error(error);
-            }
-            if matches!(action, Action::Preflight { .. } | Action::Clear)
-                && let Err(failure) = before_first_node(cx, state).await
-            {
-                return failure;
-            }
-            Box::pin(prepare_purge_pause(cx, action)).await;
-            let answer = match *action {
+            match *action {
                 Action::Survey => {
                     members::survey_members(cx, state, async |cx| surveyor.survey(cx, turns, state).await).await
                 }
                 Action::Compare { node } => survey::read_fingerprint(&mut cx.nodes, cx.pass, node).await,
                 Action::Pause { millis, ref why } => {
                     cx.run.reporter.report_waiting(why);
-                    sleep(Duration::from_millis(millis)).await;
+                    cx.nodes.wait_for("the next survey", Duration::from_millis(millis)).sit_out().await;
                     Answer::Done
                 }
                 Action::Checkpoint(before) => {
@@ -201,10 +202,7 @@ impl<'a> Executor<'a> {
                 Action::Swap => copy::swap(cx).await,
                 Action::Tidy => copy::tidy(cx).await,
                 Action::ChangeRows => rows::run(cx).await,
-            };
-            cx.nodes.sender.stop = None;
-            Box::pin(reload_triggers(cx, state, action, &answer)).await;
-            answer
+            }
         })
     }
 }
@@ -219,13 +217,9 @@ fn note_tables_with_triggers(nodes: &mut Nodes, pass: CurrentPass<'_>) {
     nodes.upkeep.tables = tables;
 }
 
-/// Creates the table by which purge is paused, before the first action that leads to DDL in TOI.
-async fn prepare_purge_pause(cx: &mut Context<'_>, action: &Action) {
-    use Action as A;
-    let leads_to_toi = matches!(action, A::Clear | A::Toi { .. } | A::SendBatch { .. } | A::Copy | A::Swap | A::Tidy | A::Unguard)
-        // Triggers may take an eviction.
-        || matches!(action, A::Guard | A::ChangeRows) && cx.runs_node_by_node;
-    if cx.plan.pauses_purge && leads_to_toi && !cx.nodes.sender.purge.is_enabled() {
+/// Creates the table by which purge is paused, unless an earlier action has.
+async fn prepare_purge_pause(cx: &mut Context<'_>) {
+    if cx.plan.pauses_purge && !cx.nodes.sender.purge.is_enabled() {
         match cx.ensure_helper_table("purge_pause", "id INT PRIMARY KEY").await {
             Ok(table) => cx.nodes.sender.purge.enable(&cx.nodes.connector, table).await,
             Err(error) => cx.nodes.sender.purge.note_failure("the nodes", &error),
@@ -234,16 +228,13 @@ async fn prepare_purge_pause(cx: &mut Context<'_>, action: &Action) {
 }
 
 /// Reloads the triggers of the tables that an action has changed. In a roll, that is before the node gets its clients back.
-async fn reload_triggers(cx: &mut Context<'_>, state: &State, action: &Action, answer: &Answer) {
-    let all = 0..cx.nodes.len();
-    let (statements, nodes) = match (action, answer) {
-        (Action::Toi { .. } | Action::Unguard, Answer::Done) => (cx.pass.statements(), all),
-        (Action::SendBatch { .. } | Action::CountBatch { .. }, &Answer::PassesDone(sent)) => {
-            (Batch::of(cx.plan, state.pass, sent).statements, all)
-        }
-        (&Action::CatchUp { node }, Answer::Done) => (cx.pass.statements(), node..node + 1),
+async fn reload_triggers(cx: &mut Context<'_>, action: &Action, answer: &Answer) {
+    let statements = match *answer {
+        Answer::Done => cx.pass.statements(),
+        Answer::PassesDone(sent) => Batch::of(cx.plan, cx.pass.number, sent).statements,
         _ => return,
     };
+    let nodes = action.node().map_or(0..cx.nodes.len(), |node| node..node + 1);
     cx.nodes.reloads.add_tables_of(&statements, nodes);
     trigger_cache::after_ddl(cx).await;
 }
@@ -256,9 +247,6 @@ fn is_pass_starting(state: &State) -> bool {
 /// Prepares a pass before any node changes: runs the migration's SETs and queries, replays backfills on rows that clients wrote
 /// since, and runs deferred row checks. A roll with guard triggers does the last two only once these exist.
 async fn before_first_node(cx: &mut Context<'_>, state: &State) -> Result<(), Answer> {
-    if !is_pass_starting(state) {
-        return Ok(());
-    }
     write_watch::begin(cx, false).await?;
     session::run_steps_before_ddl(cx).await?;
     if state.method.guards() != Extent::Whole && cx.pass.statements().iter().any(|one| one.guards().is_some()) {

@@ -18,6 +18,7 @@ use super::watch::write_watch;
 use super::{session, trigger_cache, verify};
 use crate::engine::Signals;
 use crate::engine::apply::nodes::Nodes;
+use crate::engine::apply::safeguard::mode::Mode;
 use crate::engine::runtime::away;
 use crate::engine::runtime::hang::last_look;
 use crate::engine::runtime::past_runs::{PROGRAM_DIGESTS_KEY, program_digests};
@@ -76,8 +77,7 @@ async fn clean_up(executor: &mut Executor<'_>, state: &State, ending: &mut Endin
         ending.text +=
             "\n  Start the migration tool again. `schema migrate` then asks which values these rows are to have.";
     }
-    cx.nodes.must_go_on = false;
-    cx.nodes.procedure_cache.needs_consent = false;
+    cx.nodes.mode = Mode::CLEAN_UP;
     cx.nodes.sender.end_series().await;
     wind_up(cx, ending, state.goal, executor.gone_are_out).await;
     ending.outgrown = cx.outgrown && ending.outcome == Outcome::Refused;

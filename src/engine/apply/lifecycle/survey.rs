@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use futures_util::future::LocalBoxFuture;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use crate::cluster::ClusterError;
 use crate::engine::apply::context::current_pass::CurrentPass;
@@ -66,13 +66,12 @@ impl Surveyor {
                 schemas.next().is_some_and(|first| schemas.any(|other| other != first))
             };
             // Wait briefly for replicated DDL, such as on the journal's tables: it was quick on one node, so it is on the others.
-            let soon = Instant::now() + CATCH_UP_TIMEOUT;
+            let mut wait = cx.nodes.wait_for("the nodes to apply DDL", CATCH_UP_TIMEOUT);
             let is_toi = cx.plan.passes.get(state.pass).is_some_and(|pass| pass.method == Method::Toi);
             // Also, a statement stays in the process list for a moment after it was answered.
             let applying =
                 |look: &Look| look.busy.as_ref().is_some_and(|busy| busy.applied || is_toi && state.method.sent());
-            while looks.iter().flatten().any(applying) && Instant::now() < soon {
-                sleep(POLL).await;
+            while looks.iter().flatten().any(applying) && wait.pause(POLL).await.is_ok() {
                 looks = look_at_nodes(cx, &objects).await;
             }
             let untouched = state.all_hold(0);

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::toi;
 use crate::cluster::{ClusterError, Session, snapshot};
@@ -49,7 +49,7 @@ pub(crate) async fn send(cx: &mut Context<'_>, length: usize, stop: &Stop) -> An
 /// Returns how many statements have succeeded, or the answer of one whose outcome is unknown.
 async fn send_statements(cx: &mut Context<'_>, batch: &Batch<'_>, stop: &Stop) -> Result<usize, Answer> {
     let (first_pass, mut sent, mut checked) = (cx.pass.number, 0, None::<Instant>);
-    while sent < batch.statements.len() && !stop.is_asked.get() {
+    while sent < batch.statements.len() && !stop.is_asked() {
         cx.pass.number = first_pass + sent;
         // The rows were checked for the first statement before the batch began.
         if sent > 0 && Box::pin(late_checks(&cx.nodes, cx.pass)).await.is_err() {
@@ -123,7 +123,7 @@ async fn is_harmless_now(nodes: &mut Nodes, plan: &Plan, batch: &Batch<'_>, sent
             nodes.sender.note_clear(objects.tables.iter().chain(&objects.connected).cloned());
             return true;
         }
-        sleep(POLL).await;
+        nodes.wait_for("the nodes to release the last statement's locks", POLL).sit_out().await;
     }
     false
 }

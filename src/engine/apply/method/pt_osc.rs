@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, interval_at};
 
 use crate::cluster::{ClusterError, Session};
 use crate::ddl::handler::{Handler, unsafe_handler};
@@ -18,13 +18,15 @@ use crate::engine::apply::context::{Context, failed, failed_by};
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::sender::binlog;
 use crate::engine::apply::sender::no_wait::table_of;
-use crate::engine::apply::step::own_ddl;
+use crate::engine::apply::sender::toi::ToiStatement;
 use crate::engine::apply::step::value_proof::{ask_all_rows, compare_copy, copy_refusal, rows_in_the_way};
 use crate::engine::apply::step::{checkpoint, temporary_triggers};
 use crate::engine::pt_osc::leftovers::{Names, Traces, traces};
 use crate::engine::pt_osc::process::{Output, Tool};
 use crate::engine::pt_osc::tool_version;
 use crate::engine::runtime::active_run::ActiveRun;
+use crate::engine::runtime::signals::Stop;
+use crate::engine::runtime::wait::Wait;
 use crate::event::Event;
 use crate::groups::grouped;
 use crate::ordering::NodeDdl;
@@ -121,7 +123,9 @@ impl<'a> PtOsc<'a> {
         // ANALYZE first: without statistics, the server would choose wrong indexes for the new table.
         let setup = SessionSetup::in_database(&*names.database)
             .with_statement(format!("ANALYZE TABLE {}", names.qualified_name(&names.new)));
-        own_ddl::send(cx, &setup, &names.swap(), None).await
+        let rename = names.swap();
+        let swap = ToiStatement::of_pass(cx.pass, &setup, &rename).decisive();
+        swap.answer(cx.sender().in_toi(&swap).await)
     }
 
     /// Whether the table was swapped on a node, for a survey.
@@ -244,7 +248,7 @@ async fn run_tool(
     cx.report(Event::DdlStarted { node: name.clone(), statement, direction: Direction::Forward, sql, copy: true });
     let started = Instant::now();
     let mut registered = false;
-    let mut look = Instant::now() + POLL_INTERVAL;
+    let mut look = interval_at(started + POLL_INTERVAL, POLL_INTERVAL);
     loop {
         tokio::select! {
             biased;
@@ -265,8 +269,8 @@ async fn run_tool(
                 }
                 Some(Output::Line(_)) => {}
             },
-            () = sleep_until(look), if !registered => {
-                look = Instant::now() + POLL_INTERVAL;
+            _ = look.tick(), if !registered => {
+                look.reset();
                 let observer = cx.nodes.observer(node).await?;
                 // Both sessions of the tool are open, so its credentials can be erased.
                 if traces(observer, names).await?.sessions.len() >= 2 {
@@ -379,19 +383,21 @@ async fn try_tidy(cx: &mut Context<'_>, names: &Names) -> Result<Result<(), Faul
     if left.iter().any(|it| it.old) {
         drops.push(format!("DROP TABLE IF EXISTS {}", names.qualified_name(&names.old)));
     }
+    let (setup, live) = (SessionSetup::in_database(&*names.database), [TableName::new(&names.database, &names.table)]);
+    // After a swap the table has another definition, so the server prepares each statement on it anew.
+    let writers = if left.iter().any(|it| it.new) { &live[..] } else { &[] };
     for drop in &drops {
-        cx.sender().send_own_ddl(&SessionSetup::in_database(&*names.database), drop).await?;
+        cx.sender().in_toi(&ToiStatement::own(&setup, drop).after_triggers_on(writers)).await?;
     }
     dropped.append(&mut drops);
     if !dropped.is_empty() {
         cx.hint(format!("Cleared away: {}.", dropped.join("; ")));
     }
-    let deadline = Instant::now() + SESSIONS_END_WITHIN;
+    let mut wait = cx.nodes.wait_for(format!("all nodes to drop what {COPY_TOOL} has left"), SESSIONS_END_WITHIN);
     while all_traces(&mut cx.nodes, names).await?.iter().any(|it| !it.is_empty()) {
-        if Instant::now() > deadline {
-            return Err(ClusterError::Unsupported("it is still there on some node.".to_owned()));
-        }
-        sleep(POLL_INTERVAL).await;
+        wait.pause(POLL_INTERVAL)
+            .await
+            .map_err(|_| ClusterError::Unsupported("it is still there on some node.".to_owned()))?;
     }
     Ok(Ok(()))
 }
@@ -423,16 +429,12 @@ async fn drop_triggers(cx: &mut Context<'_>, names: &Names, left: &[Traces]) -> 
 /// Kills the sessions of pt-osc on every node, and waits until they are gone. A dead tool may still have a chunk running, and a
 /// tool on another host exits when its sessions end.
 async fn end_sessions(nodes: &mut Nodes, names: &Names) -> Result<Vec<Traces>, ClusterError> {
-    let deadline = Instant::now() + SESSIONS_END_WITHIN;
+    let mut wait = Wait::new(format!("the sessions of {COPY_TOOL} to end"), SESSIONS_END_WITHIN, Stop::NEVER);
     let mut denied = None;
     loop {
         let left = all_traces(nodes, names).await?;
         if left.iter().all(|it| it.sessions.is_empty()) {
             return Ok(left);
-        }
-        if Instant::now() > deadline {
-            let text = format!("A session of {COPY_TOOL} does not end.");
-            return Err(denied.unwrap_or(ClusterError::Unsupported(text)));
         }
         for (node, it) in left.iter().enumerate() {
             for thread in &it.sessions {
@@ -443,7 +445,10 @@ async fn end_sessions(nodes: &mut Nodes, names: &Names) -> Result<Vec<Traces>, C
                 }
             }
         }
-        sleep(POLL_INTERVAL).await;
+        if wait.pause(POLL_INTERVAL).await.is_err() {
+            let text = format!("A session of {COPY_TOOL} does not end.");
+            return Err(denied.unwrap_or(ClusterError::Unsupported(text)));
+        }
     }
 }
 

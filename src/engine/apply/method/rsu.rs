@@ -10,7 +10,7 @@
 use std::time::Duration;
 
 use tokio::task::JoinHandle;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, timeout_at};
 
 use crate::cluster::{ClusterError, Node, Outcome, Session, quote_name};
 use crate::engine::apply::context::current_pass::CurrentPass;
@@ -24,6 +24,7 @@ use crate::engine::apply::step::turn::Turns;
 use crate::engine::runtime::node_state::{Provider, provider};
 use crate::engine::runtime::process_list::{EXECUTING, RunningStatement};
 use crate::engine::runtime::signals::Stop;
+use crate::engine::runtime::wait::Wait;
 use crate::event::Event;
 use crate::plan::facts::TableName;
 use crate::plan::{AfterDrainTimeout, NOT_IN_BINLOG};
@@ -112,8 +113,7 @@ impl Rsu {
                     let statement = cx.pass.statement(place).map_or(0, |statement| statement.index);
                     cx.report(Event::Retry { node: cx.nodes.name(node), statement, text: fault.text.clone() });
                     self.attempts += 1;
-                    // Let commits in flight finish before the next attempt.
-                    sleep(Duration::from_millis(100)).await;
+                    cx.nodes.wait_for("commits in flight to finish", Duration::from_millis(100)).sit_out().await;
                 }
                 Answer::Begun(begun)
             }
@@ -169,8 +169,8 @@ impl Rsu {
         if is_in_service {
             return Ok(Begun::Proven);
         }
-        let started = Instant::now();
-        let (mut absent, mut not_raised_at) = (0, started);
+        let mut wait = Wait::new("RSU to begin", BEGIN_WITHIN, Stop::NEVER);
+        let (mut absent, mut not_raised_at) = (0, Instant::now());
         loop {
             if self.ddl.as_ref().is_some_and(|ddl| ddl.work.is_finished()) {
                 return self.ended_early(cx, node, index, gated).await;
@@ -184,7 +184,7 @@ impl Rsu {
                 Held::MaybeStarting if not_raised_at.elapsed() < LONGEST_ATTEMPT => {}
                 Held::AtTheGate | Held::Working | Held::MaybeStarting if raised => {
                     // RSU pauses the provider, so `wsrep_last_committed` must stand still between two samples.
-                    sleep(PROOF_POLL).await;
+                    Wait::new("a second sample", PROOF_POLL, Stop::NEVER).sit_out().await;
                     let (_, again) = read_ddl_and_provider(&mut cx.nodes, node, thread).await?;
                     if again.last_committed == now.last_committed && again.desync_count > before.desync_count {
                         cx.report(Event::RsuProven {
@@ -211,7 +211,7 @@ impl Rsu {
                 Held::Absent => absent += 1,
                 Held::Working | Held::MaybeStarting => {}
             }
-            if started.elapsed() > BEGIN_WITHIN || absent > 2000 {
+            if absent > 2000 || wait.pause(PROOF_POLL).await.is_err() {
                 let why = format!(
                     "The statement on node {} did not start to work within {} s and was stopped.",
                     cx.nodes.name(node),
@@ -219,7 +219,6 @@ impl Rsu {
                 );
                 return self.kill_before_release(&cx.nodes, why).await;
             }
-            sleep(PROOF_POLL).await;
         }
     }
 
@@ -306,15 +305,12 @@ impl Rsu {
         let thread = ddl.thread;
         let mut next = Instant::now() + PROGRESS_INTERVAL;
         let outcome = loop {
-            tokio::select! {
-                biased;
-                ended = &mut ddl.work => break outcome_of_task(ended).await,
-                () = tokio::time::sleep_until(next) => {
-                    next = Instant::now() + PROGRESS_INTERVAL;
-                    turns.keep_drained(&cx.nodes, &mut cx.run, node).await;
-                    self.report_progress(cx, node, thread, statement, started).await;
-                }
+            if let Ok(ended) = timeout_at(next, &mut ddl.work).await {
+                break outcome_of_task(ended).await;
             }
+            next = Instant::now() + PROGRESS_INTERVAL;
+            turns.keep_drained(&cx.nodes, &mut cx.run, node).await;
+            self.report_progress(cx, node, thread, statement, started).await;
         };
         let seconds = started.elapsed().as_secs_f64();
         cx.timings.seconds.ddl += seconds;
@@ -326,7 +322,7 @@ impl Rsu {
         match outcome {
             Ok(_) => Answer::Done,
             Err(error) if error.outcome_unknown() => Answer::Unsure(error.to_string()),
-            Err(_) if stop.is_asked.get() => Answer::Cancelled,
+            Err(_) if stop.is_asked() => Answer::Cancelled,
             Err(error) if error.code() == Some(server_error::LOCK_WAIT_TIMEOUT) => {
                 let who = list_or_kill_holders(&mut cx.nodes, cx.plan, node).await;
                 let text = format!("On node {name}, something holds the table: {error}{who}");

@@ -9,8 +9,9 @@ use crate::cluster::ClusterError;
 use crate::engine::apply::context::current_pass::CurrentPass;
 use crate::engine::apply::context::{Context, answer_for_error, failed};
 use crate::engine::apply::nodes::Nodes;
+use crate::engine::apply::sender::toi::ToiStatement;
 use crate::engine::apply::step::guards::{self, guard_triggers, is_among};
-use crate::engine::apply::step::own_ddl::{self, wait_for_statements_naming};
+use crate::engine::apply::step::orphans::wait_for_statements_naming;
 use crate::engine::apply::step::value_proof::{copy_refusal, rows_in_the_way};
 use crate::engine::apply::{backfill, trigger_cache};
 use crate::plan::{Execution, GUARD_PREFIX, PlannedStatement, RowWork, ShadowColumn, Sweep};
@@ -63,7 +64,8 @@ impl<'a> ShadowColumnDriver<'a> {
                 return Ok(Answer::Failed(copy_refusal(&text)));
             }
             backfill::forget_mark(cx, statement.index).await?;
-            match own_ddl::send_quietly(cx, before, &change.add).await {
+            let add = ToiStatement::of_pass(cx.pass, before, &change.add);
+            match add.answer(cx.sender().in_toi(&add).await) {
                 Answer::Done => {}
                 other => return Ok(other),
             }
@@ -122,7 +124,8 @@ impl<'a> ShadowColumnDriver<'a> {
             Ok(_) => return Answer::Failed(nodes_disagree_fault(change)),
             Err(error) => return answer_for_error(error),
         }
-        own_ddl::send(cx, before, &change.swap, None).await
+        let swap = ToiStatement::of_pass(cx.pass, before, &change.swap).decisive();
+        swap.answer(cx.sender().in_toi(&swap).await)
     }
 
     /// Whether the columns were swapped on a node, and the old one is not yet dropped.
@@ -167,7 +170,8 @@ impl<'a> ShadowColumnDriver<'a> {
             }
             // Drop the triggers first: without the column that they write to, every write of the application would fail.
             guards::remove(cx, 0..cx.nodes.len(), change.triggers.iter()).await?;
-            match own_ddl::send_quietly(cx, before, &change.drop).await {
+            let drop = ToiStatement::of_pass(cx.pass, before, &change.drop);
+            match drop.answer(cx.sender().in_toi(&drop).await) {
                 Answer::Done => {}
                 other => return Ok(other),
             }

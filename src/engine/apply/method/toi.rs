@@ -12,7 +12,6 @@ use crate::engine::apply::context::{Context, failed};
 use crate::engine::apply::safeguard::speller::Request;
 use crate::engine::apply::sender::toi::ToiStatement;
 use crate::engine::apply::sender::toi_session::Via;
-use crate::engine::apply::step::own_ddl::{deliver, send};
 use crate::engine::apply::step::triggers;
 use crate::plan::PlannedStatement;
 use crate::run::{Answer, Direction, Fault, FaultKind};
@@ -46,14 +45,16 @@ pub(crate) async fn run(cx: &mut Context<'_>, direction: Direction) -> Answer {
     }
     if direction == Direction::Forward {
         let via = cx.request.client.clone().map_or(Via::Migration, Via::Client);
-        return deliver(cx, of_migration(planned, via)).await;
+        let change = of_migration(planned, via);
+        return change.answer(cx.sender().in_toi(&change).await);
     }
     let back = planned.rollback.as_ref();
     let Some(cheap) = back.and_then(|way| way.cheap(cx.plan.dialect())) else {
         return Answer::Failed(too_expensive(statement, &sql, "it copies rows"));
     };
     cx.hint(format!("Undoing statement {statement} on all nodes at once."));
-    match send(cx, &before, &cheap, None).await {
+    let inverse = ToiStatement::of_pass(cx.pass, &before, &cheap).decisive();
+    match inverse.answer(cx.sender().in_toi(&inverse).await) {
         Answer::Failed(fault) if fault.error.as_ref().is_some_and(|(code, _)| TOO_EXPENSIVE.contains(code)) => {
             Answer::Failed(too_expensive(statement, &sql, &fault.text))
         }
@@ -63,7 +64,8 @@ pub(crate) async fn run(cx: &mut Context<'_>, direction: Direction) -> Answer {
 
 /// Sends a statement of a batch, and does not wait for the other nodes.
 pub(super) async fn send_in_batch(cx: &mut Context<'_>, statement: &PlannedStatement) -> Answer {
-    let answer = deliver(cx, of_migration(statement, Via::Batch(statement))).await;
+    let change = of_migration(statement, Via::Batch(statement));
+    let answer = change.answer(cx.sender().in_toi(&change).await);
     if let (Some(open), Answer::Done) = (&mut cx.session.open, &answer) {
         // No statement of a batch drops the default database.
         open.database.clone_from(&statement.source.database);

@@ -3,7 +3,7 @@
 
 use crate::cluster::ClusterError;
 use crate::engine::apply::context::{Context, answer_for_error};
-use crate::engine::apply::step::own_ddl;
+use crate::engine::apply::sender::toi::ToiStatement;
 use crate::ordering::NodeDdl;
 use crate::plan::may_insert_rows;
 use crate::run::{Answer, Direction};
@@ -36,7 +36,8 @@ async fn try_align_on_all_nodes(cx: &mut Context<'_>) -> Result<Answer, ClusterE
     let clause = |name: String| format!("ALTER COLUMN {} SET DEFAULT NULL", quote_name(&name));
     let clauses = columns.iter().map(|row| row.get(0).map(clause)).collect::<Result<Vec<String>, _>>()?;
     let sql = format!("ALTER TABLE {} {}", table.quoted(), clauses.join(", "));
-    Ok(own_ddl::send_quietly(cx, before, &sql).await)
+    let alter = ToiStatement::of_pass(cx.pass, before, &sql);
+    Ok(alter.answer(cx.sender().in_toi(&alter).await))
 }
 
 async fn recreate_on_other_nodes(

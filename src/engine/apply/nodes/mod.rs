@@ -4,6 +4,7 @@ pub(crate) mod procedure_cache;
 mod silent;
 mod steps;
 
+use std::borrow::Cow;
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
@@ -13,6 +14,7 @@ use tokio::task::JoinHandle;
 
 use super::safeguard::barrier::LocalChanges;
 use super::safeguard::clients::Clients;
+use super::safeguard::mode::Mode;
 use super::safeguard::reloads::Reloads;
 use super::safeguard::sender_state::SenderState;
 use super::safeguard::speller::Speller;
@@ -22,6 +24,7 @@ use crate::cluster::{ClusterError, Connector, Node, Session};
 use crate::config::{BalancerSettings, Settings};
 use crate::engine::runtime::journal_writer::Heartbeat;
 use crate::engine::runtime::node_state::{Provider, provider};
+use crate::engine::runtime::wait::Wait;
 use crate::engine::scratch::session::unreplicated;
 use crate::join::join_all;
 use crate::plan::Inflow;
@@ -56,8 +59,7 @@ pub(crate) struct Nodes {
     pub(crate) has_barred: bool,
     /// A node is away that the user has not given up. What can run in TOI must do so, or that node would need an SST.
     pub(crate) spares_absent: bool,
-    /// The present work must not fail for another node, as while one is drained. Members and barrier come afterwards.
-    pub(crate) must_go_on: bool,
+    pub(crate) mode: Mode,
     /// Renews the lease.
     pub(crate) heartbeat: Option<Heartbeat>,
     /// When the last heartbeat began that was written.
@@ -99,12 +101,24 @@ impl Nodes {
             falls_back_to_toi: false,
             has_barred: false,
             spares_absent: false,
-            must_go_on: false,
+            mode: Mode::CLEAN_UP,
             heartbeat: None,
             renewed: Cell::new(None),
             newly_silent: Vec::new(),
             logins: BTreeMap::new(),
         })
+    }
+
+    /// Begins a wait that a signal ends if the rules of the present action say so.
+    pub(crate) fn wait_for(&self, what: impl Into<Cow<'static, str>>, limit: Duration) -> Wait {
+        Wait::new(what, limit, self.mode.stop.clone())
+    }
+
+    /// After DDL on one node. A trigger of the migration must reach the others too; a series takes its statements back.
+    pub(crate) fn note_local_change(&mut self) {
+        if !self.sender.is_in_series {
+            self.mode.pass_point_of_no_return();
+        }
     }
 
     /// Adds a new member as the last node.

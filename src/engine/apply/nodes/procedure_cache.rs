@@ -8,10 +8,12 @@
 
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::Nodes;
 use crate::cluster::{ClusterError, Session, quote_name};
+use crate::engine::runtime::signals::Stop;
+use crate::engine::runtime::wait::Wait;
 use crate::engine::scratch::session::unreplicated;
 use crate::quirk::Quirk;
 use crate::server_error;
@@ -30,8 +32,6 @@ const CALL_SAMPLE_TIME: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
 pub(crate) struct ProcedureCache {
-    /// DDL must not be sent while a node is at risk, or cannot be asked.
-    pub(crate) needs_consent: bool,
     last_look: Option<Instant>,
     /// Set while a node may have its cache off.
     restore_at: Option<Instant>,
@@ -82,7 +82,7 @@ impl Nodes {
         for (node, reading) in self.readings().await.into_iter().enumerate() {
             let before = match reading {
                 Ok(before) => before,
-                Err(error) if self.procedure_cache.needs_consent && !self.must_go_on => return Err(error),
+                Err(error) if self.mode.needs_consent && !self.mode.must_go_on => return Err(error),
                 Err(error) => {
                     tracing::warn!("The procedure cache of {} may be on during this DDL. {error}", self.name(node));
                     continue;
@@ -110,9 +110,9 @@ impl Nodes {
         }
         if turned_off {
             tracing::info!("stored_program_cache is 0 until the DDL has ended.");
-            sleep(RUNNING_CALL_GRACE).await;
+            Wait::new("running calls to end", RUNNING_CALL_GRACE, Stop::NEVER).sit_out().await;
         }
-        let is_refused = at_risk.is_some() && self.procedure_cache.needs_consent;
+        let is_refused = at_risk.is_some() && self.mode.needs_consent;
         self.procedure_cache.last_look = (!is_refused).then(Instant::now);
         Ok(at_risk)
     }
@@ -197,7 +197,7 @@ async fn has_calls_and_conflicts(observer: &mut Session) -> Result<bool, Cluster
         Ok((read(observer).await?.calls, observer.wsrep_status().await?.number("wsrep_local_bf_aborts")))
     };
     let before = counters().await?;
-    sleep(CALL_SAMPLE_TIME).await;
+    Wait::new("a second reading", CALL_SAMPLE_TIME, Stop::NEVER).sit_out().await;
     let now = counters().await?;
     Ok(now.0 > before.0 && now.1 > before.1)
 }

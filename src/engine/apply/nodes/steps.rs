@@ -31,7 +31,7 @@ impl Nodes {
     pub(crate) async fn begin_step(&mut self) -> Result<(), ClusterError> {
         match self.changes {
             LocalChanges::Step(_) => {}
-            _ if self.must_go_on => self.changes = LocalChanges::Earlier,
+            _ if self.mode.must_go_on => self.changes = LocalChanges::Earlier,
             _ => self.changes = LocalChanges::Step(self.view().await?),
         }
         Ok(())
@@ -43,7 +43,7 @@ impl Nodes {
     /// [`ClusterError::NotNow`] if the members have changed since the step began. The step must then be repeated.
     pub(crate) fn end_step(&mut self) -> LocalBoxFuture<'_, Result<(), ClusterError>> {
         Box::pin(async move {
-            if self.must_go_on || !self.owes_barrier() {
+            if self.mode.must_go_on || !self.owes_barrier() {
                 return Ok(());
             }
             let view = match std::mem::replace(&mut self.changes, LocalChanges::Earlier) {
@@ -101,9 +101,9 @@ impl Nodes {
             return Ok(());
         }
         // A drained node must get back into rotation also if the journal cannot be written.
-        let renew = if self.must_go_on { &heartbeat.is_not_lost } else { &heartbeat.is_written };
+        let renew = if self.mode.must_go_on { &heartbeat.is_not_lost } else { &heartbeat.is_written };
         if renew().await {
-            self.renewed.set((!self.must_go_on).then_some(began));
+            self.renewed.set((!self.mode.must_go_on).then_some(began));
             return Ok(());
         }
         Err(ClusterError::NotNow("A statement was not sent, because the run's lease could not be renewed.".to_owned()))

@@ -14,7 +14,7 @@ pub(crate) mod verdict;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::backfill::chunk_size::ChunkSize;
 use super::backfill::progress::ScanProgress;
@@ -25,6 +25,8 @@ use super::context::Context;
 use super::context::migration_session::{MigrationSession, text_not_journaled_error};
 use crate::cluster::ClusterError;
 use crate::dml::Chunks;
+use crate::engine::runtime::signals::Stop;
+use crate::engine::runtime::wait::Wait;
 use crate::engine::shadow_table::surroundings::definition;
 use crate::event::ScanKind;
 use crate::plan::{Replay, Watch};
@@ -160,7 +162,7 @@ impl<'a> Replayer<'a> {
             return Ok(());
         }
         let rows = Vec::from_iter(conflicts.drain(..).map(|conflict| conflict.row));
-        sleep(SECOND_LOOK_AFTER).await;
+        Wait::new("the next statement of a client", SECOND_LOOK_AFTER, Stop::NEVER).sit_out().await;
         self.in_batches(cx, rows).await
     }
 

@@ -3,6 +3,7 @@
 pub(crate) mod barrier;
 pub(crate) mod clients;
 pub(crate) mod gtid;
+pub(crate) mod mode;
 pub(crate) mod purge_pause;
 pub(crate) mod reloads;
 pub(crate) mod send_error;

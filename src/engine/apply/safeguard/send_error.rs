@@ -1,7 +1,8 @@
 //! How sending a DDL statement can fail.
 
 use crate::cluster::ClusterError;
-use crate::run::Fault;
+use crate::engine::shadow_table::sequence::Halt;
+use crate::run::{Answer, Fault};
 
 /// Why a statement has not succeeded.
 #[derive(Clone)]
@@ -19,6 +20,15 @@ pub(crate) enum SendError {
 impl From<ClusterError> for SendError {
     fn from(error: ClusterError) -> Self {
         Self::NotSent(error)
+    }
+}
+
+impl From<SendError> for Halt {
+    fn from(error: SendError) -> Self {
+        match error {
+            SendError::Cancelled => Self::Answer(Answer::Cancelled),
+            other => Self::Error(other.into()),
+        }
     }
 }
 

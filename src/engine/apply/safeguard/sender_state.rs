@@ -1,16 +1,13 @@
 //! What the sender knows from one statement to the next.
 
 use std::collections::BTreeSet;
-use std::rc::Rc;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
 use super::purge_pause::PurgePause;
-use super::send_error::SendError;
 use crate::cluster::Session;
 use crate::cluster::facts::streaming::RECENT_STREAMING_WINDOW;
-use crate::engine::runtime::signals::Stop;
 use crate::plan::{AfterDrainTimeout, Policy};
 use crate::sql::{SessionSetup, TableName};
 
@@ -53,8 +50,6 @@ pub(crate) struct SenderState {
     pub(crate) closes_blockers: bool,
     pub(crate) purge: PurgePause,
     pub(crate) streaming: Streaming,
-    /// Set while a signal may cancel the action. Its decisive statement clears it, because a clean-up must end.
-    pub(crate) stop: Option<Rc<Stop>>,
     pub(crate) is_in_series: bool,
     /// The sessions that the series has opened for its own statements, each with its setup.
     pub(crate) sessions: Vec<(SessionSetup, Session)>,
@@ -80,7 +75,6 @@ impl SenderState {
             closes_blockers: policy.after_drain_timeout == AfterDrainTimeout::CloseAll,
             purge: PurgePause::default(),
             streaming: Streaming::new(),
-            stop: None,
             is_in_series: false,
             sessions: Vec::new(),
             unsettled: None,
@@ -108,18 +102,6 @@ impl SenderState {
     pub(crate) async fn close_sessions(&mut self) {
         for (_, session) in std::mem::take(&mut self.sessions) {
             session.close().await;
-        }
-    }
-
-    /// Fails once if a signal has come. What takes the action back is then sent as usual.
-    pub(crate) fn check_stop(&mut self) -> Result<(), SendError> {
-        self.stop.take_if(|stop| stop.is_asked.get()).map_or(Ok(()), |_| Err(SendError::Cancelled))
-    }
-
-    /// After DDL on one node. A trigger of the migration must reach the others too; a series takes its statements back.
-    pub(crate) fn note_change(&mut self) {
-        if !self.is_in_series {
-            self.stop = None;
         }
     }
 
@@ -186,14 +168,5 @@ mod tests {
         assert_eq!(["busy", "calm"].map(|name| state.search_time(&tables(name), whole)), [BRIEF_SEARCH, whole]);
         state.aborted_at = Some(Instant::now() + Duration::from_secs(3600));
         assert_eq!(["busy", "calm"].map(|name| state.search_time(&tables(name), whole)), [Duration::ZERO, whole]);
-    }
-
-    #[test]
-    fn a_signal_cancels_one_statement_and_not_its_clean_up() {
-        let (mut state, stop) = (SenderState::new(&Policy::default()), Rc::new(Stop::default()));
-        state.stop = Some(Rc::clone(&stop));
-        assert!(state.check_stop().is_ok());
-        stop.ask();
-        assert_eq!([state.check_stop().is_ok(), state.check_stop().is_ok()], [false, true]);
     }
 }

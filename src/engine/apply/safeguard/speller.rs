@@ -30,15 +30,17 @@ pub(crate) struct Request<'a> {
     pub(crate) source: Option<&'a StatementSource>,
     /// This program wrote the statement.
     pub(crate) is_own: bool,
+    /// For a DROP TABLE: the tables whose triggers have written to that table, and are gone.
+    pub(crate) former_writers: &'a [TableName],
 }
 
 impl<'a> Request<'a> {
     pub(crate) fn own(sql: &'a str) -> Self {
-        Self { sql, source: None, is_own: true }
+        Self { sql, source: None, is_own: true, former_writers: &[] }
     }
 
     pub(crate) fn of_migration(sql: &'a str, source: &'a StatementSource) -> Self {
-        Self { sql, source: Some(source), is_own: false }
+        Self { sql, source: Some(source), is_own: false, former_writers: &[] }
     }
 
     fn parsed(&self, graph: &TableGraph) -> Ddl {
@@ -174,7 +176,7 @@ impl Speller {
         if matches!(kind, Kind::DropTable | Kind::TruncateTable | Kind::RenameTable) && !self.keeps_graph {
             self.invalidate_graph();
         }
-        let graph = self.graph(observer).await?;
+        let graph = self.graph_for(observer, request).await?;
         let mut ddl = request.parsed(graph);
         if let Some(locked) = ddl.locked_copy()
             && observer.query(&locked.is_needed).await?.scalar()? == Some(true)
@@ -226,7 +228,7 @@ impl Speller {
         request: Request<'_>,
     ) -> Result<Option<Ordered>, ClusterError> {
         self.invalidate_graph();
-        let graph = self.graph(observer).await?;
+        let graph = self.graph_for(observer, request).await?;
         let (mut ddl, stamp) = (request.parsed(graph), jiff::Timestamp::now().as_millisecond().unsigned_abs());
         note_rounded_defaults(observer, &mut ddl).await?;
         let Some(spelling) = graph.spell_as_rename_away(&ddl, stamp) else { return Ok(None) };
@@ -275,7 +277,7 @@ impl Speller {
             return Ok(Default::default());
         }
         let home = self.home.clone();
-        let graph = self.graph(observer).await?;
+        let graph = self.graph_for(observer, request).await?;
         let ddl = request.parsed(graph);
         let mut locked = &graph.connected(&ddl) | &graph.changed_by(&ddl);
         locked.retain(|table| !table.is_helper() && table.database != home && graph.has_table(table));
@@ -319,6 +321,27 @@ impl Speller {
             _ => (table_graph(observer).await?, Instant::now()),
         };
         Ok(&self.graph.insert(known).0)
+    }
+
+    /// The graph as the cached statements of clients see it, in which the request's former writers still have their triggers.
+    ///
+    /// A statement that was prepared under a trigger goes on locking the trigger's tables after DROP TRIGGER, and its write set
+    /// names them without a certification key. If a DROP TABLE comes just before that write set, no node can apply it. The write is
+    /// lost, or the cluster hangs (seen on 10.11.19). So the DROP needs the keys that it would need beside the trigger.
+    async fn graph_for(&mut self, observer: &mut Session, request: Request<'_>) -> Result<&TableGraph, ClusterError> {
+        self.graph(observer).await?;
+        let (graph, _) = self.graph.as_mut().ok_or(ClusterError::Unusable { node: String::new() })?;
+        for (number, writer) in request.former_writers.iter().enumerate() {
+            let dropped = graph.removed_by(&request.parsed(graph));
+            let writes = String::from_iter(dropped.iter().map(|table| format!("DELETE FROM {}; ", table.quoted())));
+            let name = TableName::new(&writer.database, format!("galera_schema_cached_{number}")).quoted();
+            let trigger = format!(
+                "CREATE OR REPLACE TRIGGER {name} AFTER DELETE ON {} FOR EACH ROW BEGIN {writes}END",
+                writer.quoted()
+            );
+            graph.follow(&Request::own(&trigger).parsed(graph));
+        }
+        Ok(graph)
     }
 
     /// Tries a spelling's clauses on a temporary table, which is not replicated. The inner error says what has failed.

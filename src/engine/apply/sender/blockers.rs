@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::Sender;
 use super::in_use::{IN_USE_SAMPLE_TIME, InUse, Table, is_same_table};
@@ -22,6 +22,8 @@ use crate::engine::apply::safeguard::speller::Request;
 use crate::engine::runtime::fingerprint::{Objects, affected_objects};
 use crate::engine::runtime::node_state::ddl_condition_or;
 use crate::engine::runtime::process_list::{EXECUTING, RunningStatement};
+use crate::engine::runtime::signals::Stop;
+use crate::engine::runtime::wait::Wait;
 use crate::event::Event;
 use crate::ordering::locks_table;
 use crate::plan::check::names;
@@ -261,17 +263,18 @@ impl Sender<'_, '_> {
             let mut objects = locked_by(self.nodes(), &statements).await.map_err(unobservable)?;
             objects.connected.extend(further - &locked_tables(&objects).cloned().collect());
             let (timeout, closes) = (self.nodes().sender.drain_timeout, self.nodes().sender.closes_blockers);
-            let (mut started, mut unblocked) = (Instant::now(), Instant::now());
+            let mut wait = self.nodes().wait_for("sessions that block the statement", timeout).announced();
+            let mut unblocked = Instant::now();
             let (mut reported, mut closed) = (false, false);
             let mut watched: Vec<InUse> = Vec::new();
-            let mut since = Instant::now();
+            let mut sample = Wait::new("a table to be seen free", IN_USE_SAMPLE_TIME, Stop::NEVER);
             let mut suspicion = None;
             loop {
                 if watched.is_empty() {
                     watched.resize_with(self.nodes().len(), InUse::default);
-                    since = Instant::now();
+                    sample.renew();
                 }
-                self.nodes().sender.check_stop()?;
+                self.nodes().mode.check_stop()?;
                 let looks = sample_blockers(self.nodes(), &objects).await.map_err(unobservable)?;
                 let mut found = Vec::new();
                 let mut doubtful = Vec::new();
@@ -313,8 +316,7 @@ impl Sender<'_, '_> {
                     // Another lock holder may follow this blocker, so the sampling of tables in use starts over.
                     watched.clear();
                 } else if !doubtful.is_empty() {
-                    if since.elapsed() < IN_USE_SAMPLE_TIME {
-                        sleep(IN_USE_SAMPLE_TIME / 50).await;
+                    if sample.pause(IN_USE_SAMPLE_TIME / 50).await.is_ok() {
                         continue;
                     }
                     let (named, locked): (Vec<_>, Vec<_>) = doubtful.into_iter().partition(|(_, _, named)| *named);
@@ -338,7 +340,7 @@ impl Sender<'_, '_> {
                     return Ok(());
                 }
                 let who = found.iter().map(|(_, blocker)| blocker.text.as_str()).collect::<Vec<_>>().join("; ");
-                if started.elapsed() > timeout {
+                if wait.is_overdue() {
                     if closes && !closed {
                         closed = true;
                         for (node, blocker) in found.iter().filter(|(_, blocker)| !blocker.is_suspect()) {
@@ -350,7 +352,7 @@ impl Sender<'_, '_> {
                             self.nodes().close_session(*node, thread).await?;
                         }
                         // Restart the timeout, so that the killed sessions can roll back.
-                        started = Instant::now();
+                        wait.renew();
                         continue;
                     }
                     let seconds = timeout.as_secs();
@@ -371,7 +373,8 @@ impl Sender<'_, '_> {
                     self.untie_migration_session().await;
                     self.report(Event::Waiting { text: format!("Before the statement is sent: {who}.") });
                 }
-                sleep(POLL_INTERVAL).await;
+                // The next round deals with a signal, and with the deadline.
+                let _ = wait.pause(POLL_INTERVAL).await;
             }
         })
     }

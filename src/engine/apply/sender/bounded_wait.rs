@@ -20,7 +20,7 @@ impl Nodes {
     /// The one node that has the clients, if a wait for this table is safe and likely to succeed.
     pub(super) async fn node_for_bounded_wait(&mut self, table: &TableName) -> Result<Option<usize>, ClusterError> {
         // During a roll a node may have a foreign key that the writer lacks.
-        if self.must_go_on || !self.sender.is_wait_promising() {
+        if self.mode.must_go_on || !self.sender.is_wait_promising() {
             return Ok(None);
         }
         let (speller, observer) = self.speller().await?;

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use futures_util::future::LocalBoxFuture;
 
+use super::toi::ToiStatement;
 use super::{Sender, binlog};
 use crate::cluster::ClusterError;
 use crate::cluster::facts::{Tables, tables};
@@ -99,7 +100,7 @@ impl Sender<'_, '_> {
             // A node has died in the middle of a DROP. A foreign key must go from all nodes at once.
             if !table.table.starts_with(AWAITING_DROP_PREFIX) || speller.graph(observer).await?.is_child(&table) {
                 let writer = self.nodes().writer;
-                self.send_own_ddl_from(writer, &enter, &drop).await?;
+                self.in_toi(&ToiStatement::from_node(writer, &enter, &drop)).await?;
                 continue;
             }
             // InnoDB deletes a file that it has not opened under latches for which all sessions wait.

@@ -5,14 +5,14 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::bounded_wait::bounded_lock_sql;
 use super::no_wait::{
-    self, CLOCK_TIMESTAMP, LEASE_TIE_INTERVAL, LocalStatement, PAUSE, confirm_drop, future_trigger_timestamp,
-    table_busy_error, table_of,
+    self, CLOCK_TIMESTAMP, LocalStatement, PAUSE, confirm_drop, future_trigger_timestamp, table_busy_error, table_of,
 };
 use super::table_lock::{CACHED_INSTANCE_BOUNDS, NodeWork, TableLock};
+use super::toi::ToiStatement;
 use super::{Sender, binlog, eviction, streaming};
 use crate::cluster::ClusterError;
 use crate::ddl::ast::Kind;
@@ -92,7 +92,7 @@ impl Sender<'_, '_> {
         let mut work = by_node(self.nodes(), statements).await?;
         let mut left = statements.to_vec();
         // Many clients would each parse the triggers after each statement. Under a lock, they find them parsed.
-        if work.iter().any(|work| work.instances > CACHED_INSTANCE_BOUNDS.0) && !self.nodes().must_go_on {
+        if work.iter().any(|work| work.instances > CACHED_INSTANCE_BOUNDS.0) && !self.nodes().mode.must_go_on {
             let began = Instant::now();
             self.run_locked_in_quiet_moments(table, &mut work, time).await?;
             // The lock also needs the tables that the triggers use, so the plain statement may still find a moment.
@@ -116,7 +116,7 @@ impl Sender<'_, '_> {
             let (nodes, count) = (self.nodes(), first.statements.len());
             let tried = run_locked_in_quiet_moment(nodes, table, first, time).await;
             if first.is_done || first.statements.len() < count {
-                nodes.sender.note_change();
+                nodes.note_local_change();
             }
             match tried {
                 Err(SendError::NotSent(error) | SendError::Failed(error)) if forbids_table_lock(&error) => break,
@@ -145,7 +145,7 @@ impl Sender<'_, '_> {
                     let NodeDdl { node, setup, sql, .. } = statement.ddl;
                     self.nodes().falls_back_to_toi = true;
                     let node = if error.is_read_only() { self.nodes().writer } else { *node };
-                    self.send_own_ddl_from(node, setup, sql).await?;
+                    self.in_toi(&ToiStatement::from_node(node, setup, sql)).await?;
                     self.nodes().catch_up().await?;
                 }
                 Err(error) => return Err(error),
@@ -222,7 +222,7 @@ impl Sender<'_, '_> {
         let nodes = self.nodes();
         for work in work {
             let lock = bounded_lock_sql(&work.lock_list(table), nodes.sender.longest_wait());
-            nodes.sender.check_stop()?;
+            nodes.mode.check_stop()?;
             let mut table_lock = TableLock::prepare(nodes, table, work).await?;
             let ran = table_lock.run("", &lock, work).await;
             table_lock.session.close().await;
@@ -231,7 +231,7 @@ impl Sender<'_, '_> {
             if !work.is_done {
                 break;
             }
-            nodes.sender.note_change();
+            nodes.note_local_change();
         }
         Ok(())
     }
@@ -309,14 +309,13 @@ async fn run_locked_in_quiet_moment(
     loop {
         let count = work.statements.len();
         if count > 0 {
-            nodes.sender.check_stop()?;
+            nodes.mode.check_stop()?;
         }
         let mut table_lock = TableLock::prepare(nodes, table, work).await?;
-        let round_end = deadline.min(Instant::now() + LEASE_TIE_INTERVAL);
+        let mut round = no_wait::round_until(deadline);
         let mut tried = table_lock.run("", &lock, work).await;
         // The request must be made anew once a part of it has run.
-        while tried.is_ok() && !work.is_done && work.statements.len() == count && Instant::now() < round_end {
-            sleep(PAUSE).await;
+        while tried.is_ok() && !work.is_done && work.statements.len() == count && round.pause(PAUSE).await.is_ok() {
             tried = table_lock.run("", &lock, work).await;
         }
         table_lock.session.close().await;

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::Sender;
 use super::quiet::relay::Latch;
@@ -19,6 +19,8 @@ use crate::cluster::{ClusterError, LockingSession, OWN_DATABASE, Session};
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::safeguard::send_error::SendError;
 use crate::engine::apply::safeguard::speller::Request;
+use crate::engine::runtime::signals::Stop;
+use crate::engine::runtime::wait::Wait;
 use crate::join::join_all;
 use crate::ordering::comment_for_all_servers;
 use crate::quirk::Quirk;
@@ -61,8 +63,8 @@ impl Sender<'_, '_> {
                 session.close().await;
                 return Ok(());
             }
-            self.nodes().sender.check_stop()?;
-            self.nodes().sender.note_change();
+            self.nodes().mode.check_stop()?;
+            self.nodes().note_local_change();
             let started = Instant::now();
             let sent = self.execute(number, session, &ordered).await;
             self.nodes().sender.unsettled = Some((number, started.elapsed()));
@@ -201,16 +203,17 @@ impl NodePart {
 
 /// Waits until each node answers its query with true. False if too little time would be left for the statement.
 async fn are_ready(nodes: &mut Nodes, queries: &[(usize, String)]) -> Result<bool, ClusterError> {
-    let deadline = Instant::now() + ARRIVAL_TIMEOUT / 2;
+    let wait = Wait::new("the sessions of an eviction", ARRIVAL_TIMEOUT / 2, Stop::NEVER);
     let ready = nodes.on_all(async |node, observer| {
         let Some((_, query)) = queries.iter().find(|(other, _)| *other == node) else { return Ok(()) };
-        while observer.query(query).await?.scalar()? != Some(true) && Instant::now() < deadline {
-            sleep(Duration::from_millis(1)).await;
+        let mut wait = wait.clone();
+        while observer.query(query).await?.scalar()? != Some(true) && wait.pause(Duration::from_millis(1)).await.is_ok()
+        {
         }
         Ok(())
     });
     ready.await.into_iter().collect::<Result<(), _>>()?;
-    Ok(Instant::now() < deadline)
+    Ok(!wait.is_overdue())
 }
 
 fn in_processlist_sql(condition: &str) -> String {

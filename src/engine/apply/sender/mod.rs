@@ -116,6 +116,9 @@ use crate::cluster::ClusterError;
 use crate::event::Event;
 use crate::failure::sentence;
 use crate::run::{Answer, Fault, FaultKind};
+use crate::server_error;
+use crate::sql::SessionSetup;
+use toi::ToiStatement;
 
 /// Sends DDL. What it knows between two statements is in [`super::safeguard::sender_state::SenderState`].
 pub(crate) enum Sender<'s, 'a> {
@@ -141,6 +144,21 @@ impl SendError {
 impl<'a> Context<'a> {
     pub(crate) fn sender(&mut self) -> Sender<'_, 'a> {
         Sender::InRun(self)
+    }
+
+    /// Creates a helper table in the journal's database if it is missing, and returns its quoted name.
+    pub(crate) async fn ensure_helper_table(&mut self, name: &str, columns: &str) -> Result<String, ClusterError> {
+        let table = format!("{}.{name}", self.run.writer.database());
+        match self.nodes.writer_observer().await?.query(&format!("SELECT 1 FROM {table} LIMIT 0")).await {
+            Err(error) if error.code() == Some(server_error::NO_SUCH_TABLE) => {
+                let create = format!("CREATE TABLE IF NOT EXISTS {table} ({columns}) ENGINE=InnoDB");
+                // A replica with `replicate_do_db` goes by the default database.
+                let enter = SessionSetup::in_database(self.nodes.speller.home());
+                self.sender().in_toi(&ToiStatement::own(&enter, &create)).await?;
+            }
+            answer => drop(answer?),
+        }
+        Ok(table)
     }
 
     /// Sends the statements of `send` as one series. They share the purge pause and the barrier at the end. Once one of
@@ -191,7 +209,7 @@ impl<'a> Sender<'_, 'a> {
     /// Keeps the clients' stored procedures from crashing a node after the next DDL.
     pub(crate) async fn protect_procedures(&mut self) -> Result<(), SendError> {
         let Some(at_risk) = Box::pin(self.nodes().turn_procedure_cache_off()).await? else { return Ok(()) };
-        if !self.nodes().procedure_cache.needs_consent {
+        if !self.nodes().mode.needs_consent {
             tracing::info!("{}", at_risk.warning());
             return Ok(());
         }

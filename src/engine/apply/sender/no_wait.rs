@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use crate::cluster::{ClusterError, Session, ignore_server_error};
 use crate::ddl::ast::Kind;
@@ -14,6 +14,8 @@ use crate::ddl::parse;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::safeguard::gtid::{Gtid, set_next_gtid};
 use crate::engine::apply::safeguard::send_error::SendError;
+use crate::engine::runtime::signals::Stop;
+use crate::engine::runtime::wait::Wait;
 use crate::engine::shadow_table::own_triggers::{self, table_with_later_triggers};
 use crate::ordering::NodeDdl;
 use crate::plan::Route;
@@ -35,7 +37,7 @@ pub(crate) const NO_OP_DDL: &str = "DROP TRIGGER IF EXISTS galera_schema.no_chan
 /// How often dropping a trigger is attempted on a node where it is still there.
 const DROP_ATTEMPTS: usize = 5;
 /// For how long a session makes attempts before it is tied to the lease again.
-pub(super) const LEASE_TIE_INTERVAL: Duration = Duration::from_millis(500);
+const LEASE_TIE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// An entry of a list, as it is sent.
 #[derive(Clone)]
@@ -71,10 +73,9 @@ pub(crate) async fn log_only(nodes: &Nodes, node: usize, sql: &str, gtid: Gtid) 
     let mut session = nodes.unreplicated_session(node).await?;
     session.query(NO_WAIT).await?;
     set_next_gtid(&mut session, gtid).await?;
-    let deadline = Instant::now() + nodes.patience;
+    let mut wait = Wait::new("a lock, to write the binary log", nodes.patience, Stop::NEVER);
     let mut logged = attempt(&mut session, None, sql).await;
-    while logged.as_ref().is_err_and(ClusterError::is_lock_missed) && Instant::now() < deadline {
-        sleep(PAUSE).await;
+    while logged.as_ref().is_err_and(ClusterError::is_lock_missed) && wait.pause(PAUSE).await.is_ok() {
         logged = attempt(&mut session, None, sql).await;
     }
     session.close().await;
@@ -139,6 +140,12 @@ pub(super) fn table_busy_error(nodes: &Nodes, statement: &LocalStatement<'_>, wh
     ClusterError::NeverFree { node: nodes.name(statement.ddl.node), table, why: why.to_owned() }.into()
 }
 
+/// The attempts of one session, until it must be tied to the lease again. The caller looks for a signal between two rounds.
+pub(super) fn round_until(deadline: Instant) -> Wait {
+    let limit = deadline.saturating_duration_since(Instant::now()).min(LEASE_TIE_INTERVAL);
+    Wait::new("a moment at which the table is free", limit, Stop::NEVER)
+}
+
 async fn keep_trying(nodes: &mut Nodes, statement: &LocalStatement<'_>, time: Duration) -> Result<bool, SendError> {
     let (NodeDdl { node, setup, sql, .. }, table) = (statement.ddl, statement.table.as_ref());
     let deadline = Instant::now() + time;
@@ -152,17 +159,16 @@ async fn keep_trying(nodes: &mut Nodes, statement: &LocalStatement<'_>, time: Du
             set_next_gtid(&mut session, gtid).await?;
         }
         nodes.tie_to_lease(&mut session).await?;
-        let round_end = deadline.min(Instant::now() + LEASE_TIE_INTERVAL);
+        let mut round = round_until(deadline);
         let outcome = loop {
-            if let Err(cancelled) = nodes.sender.check_stop() {
+            if let Err(cancelled) = nodes.mode.check_stop() {
                 session.close().await;
                 return Err(cancelled);
             }
             let outcome = attempt(&mut session, table, sql).await;
-            if !outcome.as_ref().is_err_and(is_locked) || Instant::now() > round_end {
+            if !outcome.as_ref().is_err_and(is_locked) || round.pause(PAUSE).await.is_err() {
                 break outcome;
             }
-            sleep(PAUSE).await;
         };
         session.close().await;
         match outcome {
@@ -172,7 +178,7 @@ async fn keep_trying(nodes: &mut Nodes, statement: &LocalStatement<'_>, time: Du
             Err(error) if was_killed && error.code() == Some(server_error::TRG_ALREADY_EXISTS) => return Ok(true),
             Err(error) => return Err(SendError::Failed(error)),
             Ok(()) => {
-                nodes.sender.note_change();
+                nodes.note_local_change();
                 return Ok(true);
             }
         }

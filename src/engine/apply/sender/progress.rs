@@ -2,13 +2,15 @@
 
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, timeout};
 
 use super::Sender;
 use super::toi_session::ToiSession;
 use crate::cluster::ClusterError;
 use crate::engine::apply::safeguard::speller::{NotDone, Ordered};
 use crate::engine::runtime::node_state::{ddl_condition_or, provider};
+use crate::engine::runtime::signals::Stop;
+use crate::engine::runtime::wait::Wait;
 use crate::event::Event;
 use crate::plan::Route;
 
@@ -76,14 +78,15 @@ impl Sender<'_, '_> {
     /// Waits until every node has committed all that the writer has. The limit is ten times the writer's time plus a minute, because
     /// a slower disk is no failure.
     async fn wait_for_all_nodes(&mut self, statement: usize, needed: Duration) -> Result<(), ClusterError> {
-        let deadline = Instant::now() + needed * 10 + Duration::from_secs(60);
+        let limit = needed * 10 + Duration::from_secs(60);
+        let mut wait = Wait::new("the other nodes to finish the statement", limit, Stop::NEVER).announced();
         let mut reached = self.nodes().all_last_committed().await;
         let target = reached[self.nodes().writer].clone()?;
         let mut next = Instant::now() + PROGRESS_INTERVAL;
         for node in self.nodes().non_writers() {
             let mut pause = MAX_COMMIT_POLL_INTERVAL / 8;
             while reached[node].clone()? < target {
-                if Instant::now() > deadline {
+                if wait.pause(pause).await.is_err() {
                     let text =
                         format!("{} has not finished the statement that the others have.", self.nodes().name(node));
                     return Err(ClusterError::Unsupported(text));
@@ -92,7 +95,6 @@ impl Sender<'_, '_> {
                     next = Instant::now() + PROGRESS_INTERVAL;
                     self.report_progress(statement).await;
                 }
-                sleep(pause).await;
                 pause = MAX_COMMIT_POLL_INTERVAL.min(pause * 2);
                 reached[node] = self.nodes().last_committed(node).await;
             }

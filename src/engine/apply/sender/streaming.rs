@@ -6,13 +6,15 @@
 
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::Sender;
 use crate::cluster::ClusterError;
 use crate::cluster::facts::streaming::{RECENT_STREAMING_WINDOW, Sign, read_log, sign_of_streaming};
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::safeguard::send_error::SendError;
+use crate::engine::runtime::signals::Stop;
+use crate::engine::runtime::wait::{GaveUp, Wait};
 use crate::event::Event;
 use crate::ordering::CLUSTER_HANG;
 
@@ -28,7 +30,7 @@ impl Nodes {
         if self.speller.accepts_hang || self.sender.is_back_to_back() {
             return Ok(false);
         }
-        let began = Instant::now();
+        let mut watch = Wait::new("the streaming log to show a change", LOG_WATCH_TIME, Stop::NEVER);
         loop {
             let since_barrier = self.sender.streaming.last_barrier.elapsed();
             let answers = self.on_all(async |_, observer| read_log(observer).await).await;
@@ -40,8 +42,7 @@ impl Nodes {
             let streaming = &mut self.sender.streaming;
             match sign_of_streaming(&logs, since_barrier) {
                 Sign::Streamed(ago) => streaming.last_seen = streaming.last_seen.max(Instant::now().checked_sub(ago)),
-                Sign::Unclear(_) if !streaming.is_recent() && began.elapsed() < LOG_WATCH_TIME => {
-                    sleep(LOG_WATCH_TIME / 20).await;
+                Sign::Unclear(_) if !streaming.is_recent() && watch.pause(LOG_WATCH_TIME / 20).await.is_ok() => {
                     continue;
                 }
                 Sign::Unclear(_) | Sign::None => {}
@@ -54,32 +55,29 @@ impl Nodes {
 impl Sender<'_, '_> {
     /// Waits for about as long as it takes to see that streaming has ended. False if it has not.
     pub(super) async fn outwait_streaming(&mut self) -> Result<bool, SendError> {
-        let began = Instant::now();
+        let mut wait = self.nodes().wait_for("clients to stop streaming", 2 * RECENT_STREAMING_WINDOW);
         while self.nodes().must_spare_clients().await? {
-            if began.elapsed() > 2 * RECENT_STREAMING_WINDOW {
-                return Ok(false);
+            if wait.pause(POLL_INTERVAL).await.is_err() {
+                return self.nodes().mode.check_stop().map(|()| false);
             }
-            self.nodes().sender.check_stop()?;
-            sleep(POLL_INTERVAL).await;
         }
         Ok(true)
     }
 
-    /// After a search for a quiet moment that has failed beside streaming clients. `since` is when the first one failed.
-    pub(super) async fn await_next_search(&mut self, since: &mut Option<Instant>) -> Result<(), SendError> {
-        let Some(since) = since else {
-            *since = Some(Instant::now());
+    /// After a search for a quiet moment that has failed beside streaming clients. The first such failure begins `wait`.
+    pub(super) async fn await_next_search(&mut self, wait: &mut Option<Wait>) -> Result<(), SendError> {
+        let patience = self.nodes().patience;
+        let Some(wait) = wait else {
+            *wait = Some(self.nodes().wait_for("a quiet moment", patience).announced());
             let text = "Clients use streaming replication, so the statement waits for a quiet moment.".to_owned();
             self.report(Event::Waiting { text });
             return Ok(());
         };
-        let patience = self.nodes().patience;
-        if since.elapsed() > patience {
+        if let Err(GaveUp::TimedOut { .. }) = wait.pause(POLL_INTERVAL).await {
             let text = format!("The statement was not sent: no quiet moment came in {} s.", patience.as_secs());
             return Err(ClusterError::WouldHang(format!("{text} {}", warning())).into());
         }
-        sleep(POLL_INTERVAL).await;
-        self.nodes().sender.check_stop()
+        self.nodes().mode.check_stop()
     }
 }
 

@@ -10,13 +10,14 @@ use super::quiet::search::Search;
 use super::toi_session::{ToiSession, Via};
 use super::{Sender, discard};
 use crate::cluster::ClusterError;
+use crate::engine::apply::context::current_pass::CurrentPass;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::safeguard::send_error::SendError;
 use crate::engine::apply::safeguard::speller::{NotDone, Ordered, Request};
 use crate::event::Event;
 use crate::ordering::{DdlFootprint, Form};
 use crate::plan::WRITE_STALL;
-use crate::run::{Fault, FaultKind};
+use crate::run::{Answer, Fault, FaultKind};
 use crate::sql::{SessionSetup, TableName, without_secrets};
 
 /// What a caller verifies after all waits, just before its statement. Clients may be waiting meanwhile.
@@ -44,14 +45,55 @@ impl<'a> ToiStatement<'a> {
         let (request, via) = (Request::own(sql), Via::Run(setup));
         Self { request, via, number: 0, is_decisive: false, must_rename: false, last_check: None }
     }
+
+    /// This program's own DDL that prepares the pass's change, or cleans up after it. It may quote the pass's statement.
+    pub(crate) fn of_pass<'p: 'a>(pass: CurrentPass<'p>, setup: &'a SessionSetup, sql: &'a str) -> Self {
+        let request = Request { source: pass.statement(0).map(|statement| &statement.source), ..Request::own(sql) };
+        Self { request, number: pass.first_index(), ..Self::own(setup, sql) }
+    }
+
+    /// This program's own DDL, sent from a certain node in the middle of DDL on each node.
+    pub(super) fn from_node(node: usize, setup: &'a SessionSetup, sql: &'a str) -> Self {
+        Self { via: Via::Node(node, setup), ..Self::own(setup, sql) }
+    }
+
+    /// For the DROP of a table to which triggers on these tables have written.
+    pub(crate) fn after_triggers_on(self, former_writers: &'a [TableName]) -> Self {
+        Self { request: Request { former_writers, ..self.request }, ..self }
+    }
+
+    /// Marks the statement as the one that makes or undoes the change.
+    pub(crate) fn decisive(self) -> Self {
+        Self { is_decisive: true, ..self }
+    }
+
+    /// What the outcome of [`Sender::in_toi`] means for the action that has sent this statement.
+    pub(crate) fn answer(&self, sent: Result<(), SendError>) -> Answer {
+        match sent.map_or_else(|error| error.answer(self.number), |()| Answer::Done) {
+            // Before a statement of its own, the run may have made something that it must remove.
+            Answer::Failed(fault) if self.request.is_own && self.last_check.is_none() => {
+                Answer::Failed(Fault { kind: FaultKind::Failed, ..fault })
+            }
+            answer => answer,
+        }
+    }
 }
 
 impl Sender<'_, '_> {
-    /// Sends a statement, and waits until all nodes have applied it. In a series that wait may come later.
-    pub(crate) fn in_toi<'f>(&'f mut self, statement: ToiStatement<'f>) -> LocalBoxFuture<'f, Result<(), SendError>> {
+    /// Sends a statement, waits until all nodes have applied it, and drops the large tables that it has renamed away. In a
+    /// series the last two may come later. No other function sends DDL in TOI.
+    pub(crate) fn in_toi<'f>(
+        &'f mut self,
+        statement: &'f ToiStatement<'f>,
+    ) -> LocalBoxFuture<'f, Result<(), SendError>> {
         Box::pin(async move {
-            let sent = self.deliver(&statement).await;
+            let sent = self.deliver(statement).await;
             self.finish().await;
+            // A statement from a certain node may itself be a part of this clean-up.
+            if !matches!(statement.via, Via::Node(..)) {
+                // The end of the run repeats this, and reports an error.
+                let _ = self.drop_discarded().await;
+            }
             sent
         })
     }
@@ -152,12 +194,12 @@ impl Sender<'_, '_> {
         locked: &BTreeSet<TableName>,
         footprint: Option<&DdlFootprint>,
     ) -> Result<(ToiSession, Option<Moment>), SendError> {
-        let mut spares_since = None;
+        let mut sparing = None;
         loop {
             // No login may lengthen the time for which clients wait.
             let mut session = self.open(via).await?;
             let searched = match footprint {
-                Some(footprint) => self.quiet_moment(footprint, &mut session, spares_since.is_some()).await,
+                Some(footprint) => self.quiet_moment(footprint, &mut session, sparing.is_some()).await,
                 None if locked.is_empty() => Ok(Search::Found(Moment::default())),
                 None => Ok(Search::Missed(None)),
             };
@@ -188,7 +230,7 @@ impl Sender<'_, '_> {
             }
             self.put_back(session).await;
             must_spare?;
-            self.await_next_search(&mut spares_since).await?;
+            self.await_next_search(&mut sparing).await?;
             self.outwait_blockers(locked).await?;
             self.pause_purge().await;
         }
@@ -213,7 +255,7 @@ impl Sender<'_, '_> {
             cx.hint(format!("{lapsed} Statement {} is prepared again.", statement.number));
             return Err(SendError::Cancelled);
         }
-        self.nodes().sender.check_stop()
+        self.nodes().mode.check_stop()
     }
 
     async fn conclude(
@@ -222,11 +264,11 @@ impl Sender<'_, '_> {
         started: Instant,
         outcome: Result<(), ClusterError>,
     ) -> Result<(), SendError> {
-        let state = &mut self.nodes().sender;
         let is_batched = matches!(statement.via, Via::Batch(_));
         if statement.is_decisive && !is_batched {
-            state.stop = None;
+            self.nodes().mode.pass_point_of_no_return();
         }
+        let state = &mut self.nodes().sender;
         state.unsettled = Some((statement.number, started.elapsed()));
         if !is_batched && !state.is_hurried() {
             self.untie_migration_session().await;
@@ -243,22 +285,6 @@ impl Sender<'_, '_> {
             self.report(Event::ToiFinished { statement: statement.number, seconds, error });
         }
         outcome.map_err(SendError::Failed)
-    }
-
-    /// Sends this program's own DDL. A large table that it drops is gone when this returns.
-    pub(crate) async fn send_own_ddl(&mut self, setup: &SessionSetup, sql: &str) -> Result<(), ClusterError> {
-        self.in_toi(ToiStatement::own(setup, sql)).await?;
-        self.drop_discarded().await
-    }
-
-    /// Sends this program's own DDL from a certain node.
-    pub(super) async fn send_own_ddl_from(
-        &mut self,
-        node: usize,
-        setup: &SessionSetup,
-        sql: &str,
-    ) -> Result<(), SendError> {
-        self.in_toi(ToiStatement { via: Via::Node(node, setup), ..ToiStatement::own(setup, sql) }).await
     }
 }
 

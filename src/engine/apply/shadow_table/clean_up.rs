@@ -6,7 +6,7 @@ use crate::cluster::ClusterError;
 use crate::engine::apply::backfill::forget_mark;
 use crate::engine::apply::context::Context;
 use crate::engine::apply::nodes::Nodes;
-use crate::engine::apply::step::own_ddl::wait_for_statements_naming;
+use crate::engine::apply::step::orphans::wait_for_statements_naming;
 use crate::engine::apply::trigger_cache::reload;
 use crate::engine::shadow_table::sequence::record::Handover;
 use crate::engine::shadow_table::sequence::{Halt, Site};
@@ -85,10 +85,10 @@ impl ShadowTableDriver<'_> {
     }
 
     /// Waits for statements that a killed run has left running, and until every node has applied them.
-    pub(super) async fn wait_for_orphan_statements(&self, nodes: &mut Nodes) -> Result<(), ClusterError> {
+    pub(super) async fn wait_for_orphan_statements(&self, nodes: &mut Nodes) -> Result<(), Halt> {
         for name in self.tables.iter().map(|table| table.tag.as_str()).chain([self.tables[0].key_names.marker()]) {
             wait_for_statements_naming(nodes, name).await?;
         }
-        nodes.catch_up().await
+        Ok(nodes.catch_up().await?)
     }
 }

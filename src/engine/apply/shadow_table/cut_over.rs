@@ -10,7 +10,7 @@ use crate::engine::apply::context::Context;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::safeguard::send_error::SendError;
 use crate::engine::apply::sender::toi::LastCheck;
-use crate::engine::apply::step::own_ddl;
+use crate::engine::apply::sender::toi::ToiStatement;
 use crate::engine::apply::trigger_cache;
 use crate::engine::apply::watch::{catch_up, write_watch};
 use crate::engine::shadow_table::sequence::record::Handover;
@@ -82,15 +82,12 @@ impl ShadowTableDriver<'_> {
         }
 
         site::open_tables(&mut cx.nodes, cx.pass).await;
-        require_done(
-            own_ddl::send(
-                cx,
-                &session_setup_for(&self.tables[0].table),
-                &self.sequence.swap_rename_sql(),
-                Some(&still_mirrored),
-            )
-            .await,
-        )?;
+        let (setup, rename) = (session_setup_for(&self.tables[0].table), self.sequence.swap_rename_sql());
+        let swap = ToiStatement {
+            last_check: Some(&still_mirrored),
+            ..ToiStatement::of_pass(cx.pass, &setup, &rename).decisive()
+        };
+        require_done(swap.answer(cx.sender().in_toi(&swap).await))?;
 
         write_watch::lower(cx.pass, &mut cx.watcher).await;
         Box::pin(trigger_cache::between_statements(cx)).await;

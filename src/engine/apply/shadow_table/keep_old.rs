@@ -11,6 +11,7 @@ use crate::cluster::facts::{Tables, table_ids, tables};
 use crate::engine::apply::context::Context;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::safeguard::gtid::Reserved;
+use crate::engine::apply::sender::toi::ToiStatement;
 use crate::engine::apply::sender::{Sender, binlog};
 use crate::engine::runtime::active_run::ActiveRun;
 use crate::engine::shadow_table::old_tables;
@@ -186,12 +187,14 @@ pub(crate) async fn drop_old_tables(
     for OldTable { back, .. } in swap.tables.iter().rev() {
         for table in [back.shadow(), back.unfit_log(), back.closed_unfit_log()] {
             if old_tables::exists(sender.nodes().writer_observer().await?, &table).await? {
-                sender
-                    .send_own_ddl(&session_setup_for(&table), &format!("DROP TABLE IF EXISTS {}", table.quoted()))
-                    .await?;
+                let drop = format!("DROP TABLE IF EXISTS {}", table.quoted());
+                let (setup, live) = (session_setup_for(&table), std::slice::from_ref(&back.table));
+                sender.in_toi(&ToiStatement::own(&setup, &drop).after_triggers_on(live)).await?;
             }
         }
     }
+    // The record must outlast a large table that was only renamed away.
+    sender.drop_discarded().await?;
     forget(sender.nodes(), journal, &swap.id).await
 }
 

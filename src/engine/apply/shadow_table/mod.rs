@@ -63,7 +63,7 @@ mod steps;
 
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use self::journal::HANDOVER;
 use super::context::{Context, answer_for_error, failed_by};
@@ -118,7 +118,7 @@ async fn retry_on_transient_error<'a>(
             }
             answer => return answer,
         }
-        sleep(pause).await;
+        cx.nodes.wait_for("the error to pass", pause).sit_out().await;
         pause *= 2;
     }
 }

@@ -5,13 +5,11 @@ use crate::cluster::{ClusterError, Session};
 use crate::engine::apply::context::Context;
 use crate::engine::apply::context::current_pass::CurrentPass;
 use crate::engine::apply::nodes::Nodes;
-use crate::engine::apply::safeguard::send_error::SendError;
 use crate::engine::apply::sender::no_wait;
-use crate::engine::apply::step::own_ddl;
+use crate::engine::apply::sender::toi::ToiStatement;
 use crate::engine::apply::trigger_cache;
 use crate::engine::shadow_table::sequence::{Halt, Site};
 use crate::ordering::NodeDdl;
-use crate::run::Answer;
 use crate::sql::SessionSetup;
 
 impl Site for Context<'_> {
@@ -34,16 +32,14 @@ impl Site for Context<'_> {
 
     async fn everywhere(&mut self, setup: &SessionSetup, sql: &str) -> Result<(), Halt> {
         Box::pin(open_tables(&mut self.nodes, self.pass)).await;
-        require_done(own_ddl::send_quietly(self, setup, sql).await)?;
+        let statement = ToiStatement::of_pass(self.pass, setup, sql);
+        require_done(statement.answer(self.sender().in_toi(&statement).await))?;
         Box::pin(trigger_cache::between_statements(self)).await;
         Ok(())
     }
 
     async fn on_each_node(&mut self, list: &[NodeDdl]) -> Result<(), Halt> {
-        match self.sender().on_each_node(list).await {
-            Err(SendError::Cancelled) => require_done(Answer::Cancelled),
-            sent => Ok(sent.map_err(ClusterError::from)?),
-        }
+        Ok(self.sender().on_each_node(list).await?)
     }
 }
 

@@ -3,15 +3,13 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
-
-use super::own_ddl;
 use super::temporary_triggers::create_trigger_ddl;
 use crate::cluster::{ClusterError, Session, quote_name};
 use crate::engine::apply::context::current_pass::CurrentPass;
 use crate::engine::apply::context::{Context, answer_for_error, failed};
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::sender::blockers::wait_until_clear;
+use crate::engine::apply::sender::toi::ToiStatement;
 use crate::engine::apply::trigger_cache;
 use crate::engine::runtime::reporter::Reporter;
 use crate::event::Event;
@@ -135,7 +133,8 @@ pub(crate) async fn guard(cx: &mut Context<'_>) -> Answer {
             return Answer::Failed(failed("The text of the statement is not in the journal; no trigger was made."));
         };
         for table in &guards.tables {
-            match own_ddl::send_quietly(cx, &before, &table.create).await {
+            let create = ToiStatement::of_pass(cx.pass, &before, &table.create);
+            match create.answer(cx.sender().in_toi(&create).await) {
                 Answer::Done => {}
                 other => return other,
             }
@@ -185,7 +184,7 @@ pub(crate) async fn add_missing(
     }
     list.dedup_by(|one, other| one.sql == other.sql);
     for ddl in list {
-        cx.sender().send_own_ddl(before, &ddl.sql).await?;
+        cx.sender().in_toi(&ToiStatement::own(before, &ddl.sql)).await?;
     }
     Ok(())
 }
@@ -198,7 +197,7 @@ async fn wait_for_older_transactions(
     reporter: &mut Reporter<'_>,
 ) -> Result<(), Answer> {
     let unseen = |error: ClusterError| Answer::Unsure(error.to_string());
-    let deadline = Instant::now() + plan.policy.drain_timeout;
+    let mut wait = nodes.wait_for("older transactions to end", plan.policy.drain_timeout).announced();
     for node in 0..nodes.len() {
         let observer = nodes.observer(node).await.map_err(unseen)?;
         let now: String = observer
@@ -217,15 +216,14 @@ async fn wait_for_older_transactions(
             let found: Option<Option<String>> =
                 observer.query(&older).await.and_then(|rows| rows.scalar()).map_err(unseen)?;
             let Some(thread) = found.flatten() else { break };
-            if Instant::now() > deadline {
+            reporter.report_waiting("Transactions that began before the triggers were there may end first.");
+            if wait.pause(POLL_INTERVAL).await.is_err() {
                 let text = format!(
                     "On node {}, a transaction of thread {thread} began before the triggers were there, and goes on.",
                     nodes.name(node)
                 );
                 return Err(Answer::Failed(Fault::new(FaultKind::Refused, text)));
             }
-            reporter.report_waiting("Transactions that began before the triggers were there may end first.");
-            sleep(POLL_INTERVAL).await;
         }
     }
     Ok(())
@@ -253,9 +251,13 @@ async fn remove_guards(cx: &mut Context<'_>, guards: &[(usize, &TableGuards)]) -
     let ours = guards.iter().flat_map(|(_, guards)| guards.triggers.iter().chain(&guards.local));
     // Drop in reverse order: the triggers that reject rows go before those that let valid rows pass.
     remove(cx, 0..cx.nodes.len(), ours.rev()).await?;
-    for table in guards.iter().flat_map(|(_, guards)| &guards.tables) {
-        let drop = format!("DROP TABLE IF EXISTS {}.{}", quote_name(&table.database), quote_name(&table.name));
-        cx.sender().send_own_ddl(&SessionSetup::in_database(&*table.database), &drop).await?;
+    for (_, guards) in guards {
+        let writers = guards.tables_with_triggers(cx.plan.dialect());
+        for table in &guards.tables {
+            let drop = format!("DROP TABLE IF EXISTS {}.{}", quote_name(&table.database), quote_name(&table.name));
+            let setup = SessionSetup::in_database(&*table.database);
+            cx.sender().in_toi(&ToiStatement::own(&setup, &drop).after_triggers_on(&writers)).await?;
+        }
     }
     Ok(())
 }

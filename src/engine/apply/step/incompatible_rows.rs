@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tokio::task::JoinSet;
-use tokio::time::sleep;
+use tokio::time::timeout;
 
 use crate::cluster::{ClusterError, Connector, Node, Session};
 use crate::engine::apply::context::Context;
@@ -120,10 +120,9 @@ impl RowChecks {
         }
         let answers = std::mem::take(&mut self.0).join_all();
         tokio::pin!(answers);
-        let answers = tokio::select! {
-            biased;
-            answers = &mut answers => answers,
-            () = sleep(REPORT_WAIT_AFTER) => {
+        let answers = match timeout(REPORT_WAIT_AFTER, &mut answers).await {
+            Ok(answers) => answers,
+            Err(_) => {
                 cx.report(Event::Waiting {
                     text: "Checking the rows for values that fit only one of the two schemas.".to_owned(),
                 });

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
-
 use crate::cluster::ClusterError;
 use crate::engine::apply::context::{Context, POLL};
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::runtime::fingerprint::Objects;
 use crate::engine::runtime::node_state::{Look, read_node};
+use crate::engine::runtime::signals::Stop;
+use crate::engine::runtime::wait::Wait;
 use crate::join::join_all;
 
 /// How long a survey waits for a node that applies more slowly than the others.
@@ -31,11 +31,10 @@ pub(crate) async fn look_at_nodes(cx: &mut Context<'_>, objects: &Objects) -> Ve
 pub(crate) async fn wait_for_appliers(nodes: &mut Nodes) -> Vec<Option<String>> {
     let reached: Vec<Option<u64>> = nodes.all_last_committed().await.into_iter().map(Result::ok).collect();
     let target = reached.iter().flatten().max().copied().unwrap_or_default();
-    let deadline = Instant::now() + CATCH_UP_TIMEOUT;
+    let mut wait = Wait::new("the nodes to catch up", CATCH_UP_TIMEOUT, Stop::NEVER);
     let mut lagging = vec![None; reached.len()];
     for (node, mut at) in reached.into_iter().enumerate() {
-        while at.is_some_and(|at| at < target) && Instant::now() < deadline {
-            sleep(POLL).await;
+        while at.is_some_and(|at| at < target) && wait.pause(POLL).await.is_ok() {
             at = nodes.last_committed(node).await.ok();
         }
         if let Some(at) = at.filter(|at| *at < target) {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use serde_json::json;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use crate::cluster::journal::Journal;
 use crate::cluster::{ClusterError, Members, Node, Presence};
@@ -15,9 +15,10 @@ use crate::engine::runtime::active_run::ActiveRun;
 use crate::engine::runtime::away;
 use crate::engine::runtime::away::kept_out::KeptOut;
 use crate::engine::runtime::reporter::Reporter;
+use crate::engine::runtime::wait::stand_by;
 use crate::plan::Plan;
 use crate::run::pacing::Wait;
-use crate::run::{Action, Answer, FaultKind, Goal, Seen, State};
+use crate::run::{Answer, FaultKind, Goal, Repeats, Rules, Seen, State};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// A copy waits so many times `drain_timeout` for a node that is out of the cluster: enough for a reboot.
@@ -25,7 +26,7 @@ const ABSENCE_TIMEOUT_FACTOR: u32 = 5;
 
 /// Whether the run depends on who the members are. What runs in TOI reaches every node by itself.
 fn depends_on_membership(cx: &Context<'_>) -> bool {
-    !cx.nodes.must_go_on && (cx.runs_node_by_node || cx.nodes.owes_barrier() || cx.nodes.may_await_drop)
+    !cx.nodes.mode.must_go_on && (cx.runs_node_by_node || cx.nodes.owes_barrier() || cx.nodes.may_await_drop)
 }
 
 fn kept_out(nodes: &Nodes) -> KeptOut<'_> {
@@ -137,7 +138,7 @@ async fn wait(cx: &mut Context<'_>, why: &str, absent: &[&str], said: &mut Optio
         cx.halt.ask(format!("Stopped, so that {who} can take the run over."));
         return std::future::pending().await;
     }
-    sleep(POLL_INTERVAL).await;
+    stand_by(POLL_INTERVAL).await;
 }
 
 /// Makes a member the last node of the run. The journal learns of it first.
@@ -185,12 +186,11 @@ pub(crate) async fn describe_membership_change(cx: &mut Context<'_>) -> Option<S
 pub(crate) async fn retry_if_members_changed(
     cx: &mut Context<'_>,
     state: &State,
-    action: &Action,
+    rules: Rules,
     answer: Answer,
 ) -> Answer {
-    use Action::{Clear, Copy, Guard, Preflight, Swap, Tidy, Unguard};
     if let Answer::Failed(fault) = &answer
-        && matches!(action, Copy | Swap | Tidy | Guard | Unguard | Clear | Preflight { .. })
+        && rules.repeats == Repeats::Retried
         && state.touched
         && state.goal != Goal::Stop
         && fault.kind != FaultKind::Unknown

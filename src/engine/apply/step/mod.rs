@@ -9,7 +9,7 @@ pub(crate) mod key_fence;
 pub(crate) mod look;
 pub(crate) mod members;
 pub(crate) mod old_snapshots;
-pub(crate) mod own_ddl;
+pub(crate) mod orphans;
 pub(crate) mod preflight;
 pub(crate) mod rejoin;
 pub(crate) mod stall_limit;

@@ -3,8 +3,6 @@
 
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
-
 use crate::cluster::ClusterError;
 use crate::cluster::facts::Snapshots;
 use crate::engine::apply::context::Context;
@@ -12,6 +10,8 @@ use crate::engine::apply::context::copy_state::CopyState;
 use crate::engine::apply::context::current_pass::CurrentPass;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::runtime::replicas::{Replica, find_audience, log_positions};
+use crate::engine::runtime::signals::Stop;
+use crate::engine::runtime::wait::Wait;
 use crate::run::{Fault, FaultKind};
 
 /// A shorter wait is that for the application's ordinary transactions.
@@ -77,7 +77,8 @@ async fn wait(
     replicas: &mut [(Replica, Option<Snapshots>)],
     why: &str,
 ) -> Result<Option<String>, ClusterError> {
-    let started = Instant::now();
+    let limit = cx.plan.policy.drain_timeout.max(WORTH_REPORTING);
+    let mut wait = Wait::new("old snapshots to end", limit, Stop::BY_DROP).announced();
     let mut reported = String::new();
     loop {
         let mut left = Vec::new();
@@ -100,13 +101,13 @@ async fn wait(
             return Ok(None);
         }
         let who = left.join("; ");
-        if started.elapsed() > cx.plan.policy.drain_timeout.max(WORTH_REPORTING) {
+        if wait.is_overdue() {
             return Ok(Some(who));
         }
-        if started.elapsed() > WORTH_REPORTING && who != reported {
+        if wait.elapsed() > WORTH_REPORTING && who != reported {
             cx.run.reporter.report_waiting(&format!("{why}: {who}."));
             reported = who;
         }
-        sleep(Snapshots::TRX_LIST_REFRESH_DELAY).await;
+        let _ = wait.pause(Snapshots::TRX_LIST_REFRESH_DELAY).await;
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use crate::cluster::ClusterError;
 use crate::cluster::facts::signs_of_locks;
@@ -11,6 +11,8 @@ use crate::engine::apply::context::{Context, failed, failed_by};
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::sender::in_use::{IN_USE_SAMPLE_TIME, InUse, is_same_table};
 use crate::engine::planner::{CHECK_TIMEOUT, observe};
+use crate::engine::runtime::signals::Stop;
+use crate::engine::runtime::wait::Wait;
 use crate::event::Event;
 use crate::plan::check::{self, CheckInput, Finding, Stage, Verdict};
 use crate::plan::facts::{TableName, seen_nodes};
@@ -62,13 +64,14 @@ pub(crate) async fn late_checks(nodes: &Nodes, pass: CurrentPass<'_>) -> Result<
 /// Checks that the node can leave the rotation. Transient obstacles are waited out for up to `drain_timeout`.
 pub(crate) async fn preflight(cx: &mut Context<'_>, node: usize) -> Answer {
     let started = Instant::now();
-    let answer = wait_until_node_may_leave(cx, node, started).await;
+    let answer = wait_until_node_may_leave(cx, node).await;
     cx.timings.seconds.survey += started.elapsed().as_secs_f64();
     answer
 }
 
-async fn wait_until_node_may_leave(cx: &mut Context<'_>, node: usize, started: Instant) -> Answer {
+async fn wait_until_node_may_leave(cx: &mut Context<'_>, node: usize) -> Answer {
     let name = cx.nodes.name(node);
+    let mut wait = cx.nodes.wait_for("the checks before a drain", cx.plan.policy.drain_timeout).announced();
     let tables: Vec<TableName> =
         cx.plan.statements.iter().flat_map(|statement| statement.effect.tables.iter().cloned()).collect();
     let mut reported = String::new();
@@ -99,7 +102,7 @@ async fn wait_until_node_may_leave(cx: &mut Context<'_>, node: usize, started: I
         }
         let text = bad.iter().map(|finding| finding.saw.as_str()).collect::<Vec<_>>().join(" ");
         let lasting = bad.iter().any(|finding| !check::may_be_transient(finding));
-        if lasting || started.elapsed() > cx.plan.policy.drain_timeout {
+        if lasting || wait.is_overdue() {
             let kind = if worst == Verdict::Unseen { FaultKind::Unobservable } else { FaultKind::Refused };
             let advice = bad.iter().map(|finding| finding.advice.as_str()).find(|advice| !advice.is_empty());
             let text = format!("Node {name} was not taken out of service: {text} {}", advice.unwrap_or_default());
@@ -109,7 +112,7 @@ async fn wait_until_node_may_leave(cx: &mut Context<'_>, node: usize, started: I
             cx.report(Event::Waiting { text: format!("Before node {name} is taken out of service: {text}") });
             reported = text;
         }
-        sleep(RETRY_PAUSE).await;
+        let _ = wait.pause(RETRY_PAUSE).await;
     }
 }
 
@@ -120,7 +123,7 @@ async fn find_hidden_table_lock(
     node: usize,
     tables: &[TableName],
 ) -> Result<Option<Finding>, ClusterError> {
-    let started = Instant::now();
+    let mut sample = Wait::new("a table to be seen free", IN_USE_SAMPLE_TIME, Stop::BY_DROP);
     let mut watched = InUse::default();
     loop {
         let mut signs = signs_of_locks(nodes.observer(node).await?).await?;
@@ -129,8 +132,7 @@ async fn find_hidden_table_lock(
         let Some(((database, table), named)) = watched.tables().min_by_key(|(_, named)| *named) else {
             return Ok(None);
         };
-        if started.elapsed() < IN_USE_SAMPLE_TIME {
-            sleep(IN_USE_SAMPLE_TIME / 50).await;
+        if sample.pause(IN_USE_SAMPLE_TIME / 50).await.is_ok() {
             continue;
         }
         let name = nodes.name(node);

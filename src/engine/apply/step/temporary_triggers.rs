@@ -11,7 +11,7 @@ use crate::engine::runtime::unsafe_triggers;
 use crate::engine::shadow_table::old_tables;
 use crate::engine::shadow_table::own_triggers::{Source, create_trigger_sql, list_triggers, precedes_clause};
 use crate::ordering::NodeDdl;
-use crate::plan::{GUARD_PREFIX, GuardObject, Mirror, RecordTable};
+use crate::plan::{GuardObject, Mirror, RecordTable, TriggerKind};
 use crate::sql::{Dialect, SessionSetup, TableName, tokens};
 
 /// The statement that creates a trigger of the plan on one node.
@@ -31,8 +31,10 @@ pub(crate) async fn create_trigger_ddl(
         // A BEFORE trigger must see the row as the application's have changed it.
         if moment.starts_with("AFTER") {
             let there = list_triggers(observer, &table).await?;
-            let first =
-                there.iter().map(|(it, _)| it).find(|it| it.moment == moment && !it.name.starts_with(GUARD_PREFIX));
+            let first = there
+                .iter()
+                .map(|(it, _)| it)
+                .find(|it| it.moment == moment && TriggerKind::serves_application(&it.name));
             sql.insert_str(row[1].span.end as usize, &precedes_clause(first));
         }
     }

@@ -14,10 +14,11 @@ use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::safeguard::send_error::SendError;
 use crate::engine::apply::sender::binlog;
 use crate::engine::apply::sender::no_wait::table_of;
+use crate::engine::shadow_table::own_triggers::is_emptied;
 use crate::event::Event;
 use crate::ordering::NodeDdl;
-use crate::run::Answer;
-use crate::sql::{SessionSetup, TableName, quote_account, with_definer, without_secrets};
+use crate::run::{Answer, State};
+use crate::sql::{Dialect, SessionSetup, TableName, quote_account, with_definer, without_secrets};
 
 /// The definer of a trigger, and the session setup to run before its statement.
 struct Owner {
@@ -38,9 +39,7 @@ pub(crate) async fn on_each_node(
         Err(error) => return Some(Answer::Failed(error.into())),
     };
     let dialect = cx.plan.dialect();
-    let tree = parse(sql, dialect);
-    let dropped = tree.objects.first().filter(|_| tree.kind == Kind::DropTrigger);
-    let dropped = dropped.and_then(|name| Some((name.database_or(before.database())?, name.name.value.as_str())));
+    let dropped = dropped_trigger(sql, dialect, before);
     let sql = with_definer(sql, dialect, &owner.account);
     let setup = owner.before.and(before);
     cx.report(Event::ToiSent {
@@ -49,7 +48,7 @@ pub(crate) async fn on_each_node(
         sql: without_secrets(&sql).into_owned(),
     });
     let (started, toi_before) = (Instant::now(), cx.timings.seconds.toi);
-    let sent = send(cx, &setup, &sql, dropped).await;
+    let sent = send(cx, &setup, &sql, dropped.as_ref()).await;
     let seconds = started.elapsed().as_secs_f64();
     cx.timings.seconds.toi = toi_before + seconds;
     let error = sent.clone().err().map(|error| ClusterError::from(error).to_string());
@@ -57,12 +56,38 @@ pub(crate) async fn on_each_node(
     Some(sent.map_or_else(|error| error.answer(statement), |()| Answer::Done))
 }
 
-/// `dropped` are the database and the name of the trigger that `sql` drops.
+/// Completes the pass's DROP TRIGGER on each node where an interruption has left the trigger empty.
+///
+/// The sender empties a trigger before it drops it. Such a trigger does nothing any more, so the way leads forward only.
+pub(crate) async fn finish_interrupted_drop(cx: &mut Context<'_>, state: &State) -> Result<(), Answer> {
+    let is_of_trigger = cx.pass.statement(0).is_some_and(|it| it.effect.kind.is_of_trigger());
+    let Some(direction) = state.method.sent_direction().filter(|_| is_of_trigger) else { return Ok(()) };
+    let Some((statement, sql, before)) = cx.pass.sql_to_send(0, direction) else { return Ok(()) };
+    let Some((database, name)) = dropped_trigger(&sql, cx.plan.dialect(), &before) else { return Ok(()) };
+    let emptied = cx.nodes.on_all(async |_, observer| is_emptied(observer, &database, &name).await).await;
+    // The survey reports a node that does not answer.
+    let nodes = (0..emptied.len()).filter(|node| emptied[*node] == Ok(true));
+    let list = Vec::from_iter(nodes.map(|node| NodeDdl::drop_trigger(node, &database, &name).with_gtid_place(0)));
+    let gtid = cx.gtids.map(|gtids| gtids.gtid_at(0));
+    match cx.sender().on_each_node_unbarred(&list, gtid).await {
+        Err(SendError::NotSent(error)) if error.is_not_ready() => Err(Answer::Unsure(error.to_string())),
+        sent => sent.map_err(|error| error.answer(statement)),
+    }
+}
+
+/// The database and the name of the trigger that `sql` drops.
+fn dropped_trigger(sql: &str, dialect: Dialect, before: &SessionSetup) -> Option<(String, String)> {
+    let tree = parse(sql, dialect);
+    let name = tree.objects.first().filter(|_| tree.kind == Kind::DropTrigger)?;
+    Some((name.database_or(before.database())?.to_owned(), name.name.value.clone()))
+}
+
+/// `dropped` is the [`dropped_trigger`] of `sql`.
 async fn send(
     cx: &mut Context<'_>,
     setup: &SessionSetup,
     sql: &str,
-    dropped: Option<(&str, &str)>,
+    dropped: Option<&(String, String)>,
 ) -> Result<(), SendError> {
     let mut list = Vec::new();
     // The writer is the likeliest to have no quiet moment, and until it has one the statement can be cancelled.

@@ -5,8 +5,6 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::time::{Duration, Instant};
 
-use tokio::time::sleep;
-
 use super::incompatible_rows::RowChecks;
 use super::rejoin::{Rejoin, SELF_REJOIN_TIMEOUT};
 use crate::balancer::{Emptied, Error, FleetSaved, Trouble};
@@ -19,6 +17,7 @@ use crate::engine::runtime::drain::{self, Ready};
 use crate::engine::runtime::node_state::set_desync;
 use crate::engine::runtime::reporter::Reporter;
 use crate::engine::runtime::signals::Stop;
+use crate::engine::runtime::wait::Wait;
 use crate::event::Event;
 use crate::plan::Plan;
 use crate::run::{Answer, Direction, Fault, FaultKind, Goal, State};
@@ -63,7 +62,7 @@ impl Turns {
         let (started, name) = (Instant::now(), cx.nodes.name(node));
         let saved =
             self.out.get_mut(&name).ok_or_else(|| failed("The balancer state of the node was not recorded."))?;
-        if stop.is_asked.get() {
+        if stop.is_asked() {
             return Ok(Answer::Cancelled);
         }
         if let Some(standby) = read_only_standby(&cx.nodes, cx.plan, node) {
@@ -180,7 +179,8 @@ impl Turns {
     ) -> Result<u64, ClusterError> {
         let mut longest = 0;
         let mut empty = 0;
-        let mut moved = (0, Instant::now());
+        let (mut applied, mut wait) =
+            (0, Wait::new("the node to apply a write set", STANDSTILL, Stop::NEVER).announced());
         let mut reported = Instant::now();
         let mut next = Instant::now();
         loop {
@@ -198,10 +198,11 @@ impl Turns {
             if empty >= 2 {
                 return Ok(longest);
             }
-            if now.last_committed != moved.0 {
-                moved = (now.last_committed, Instant::now());
+            if now.last_committed != applied {
+                applied = now.last_committed;
+                wait.renew();
             }
-            if moved.1.elapsed() > STANDSTILL {
+            if wait.pause(POLL).await.is_err() {
                 return Err(ClusterError::Unsupported(format!(
                     "Node {} has applied nothing for {} s. {} write sets wait there.",
                     nodes.name(node),
@@ -213,7 +214,6 @@ impl Turns {
                 reported = Instant::now();
                 run.reporter.report(Event::CatchUpProgress { node: nodes.name(node), queue: now.recv_queue });
             }
-            sleep(POLL).await;
         }
     }
 
@@ -225,13 +225,13 @@ impl Turns {
     ) -> Result<u64, ClusterError> {
         let longest = self.empty_queue(nodes, run, node).await?;
         set_desync(nodes.observer(node).await?, false).await?;
-        let since = Instant::now();
+        let mut wait = Wait::new(format!("node {} to become Synced", nodes.name(node)), SYNCED_WITHIN, Stop::NEVER);
         loop {
             let now = nodes.provider(node).await?;
             if now.state == 4 && now.ready && now.desync_count == 0 {
                 return Ok(longest);
             }
-            if since.elapsed() > SYNCED_WITHIN {
+            if wait.pause(POLL).await.is_err() {
                 return Err(ClusterError::Unsupported(format!(
                     "Node {} has not become Synced within {} s after wsrep_desync=OFF (wsrep_desync_count is {}).",
                     nodes.name(node),
@@ -239,7 +239,6 @@ impl Turns {
                     now.desync_count
                 )));
             }
-            sleep(POLL).await;
         }
     }
 
@@ -363,12 +362,12 @@ pub(crate) async fn settle(cx: &mut Context<'_>, rows: &mut RowChecks, node: usi
         return Answer::Done;
     }
     cx.report(Event::Settling { node: cx.nodes.name(node), seconds: time.as_secs_f64() });
-    let end = sleep(time);
+    let mut wait = cx.nodes.wait_for("the node to settle", time).announced();
     if state.method.window().is_there() {
-        sleep(time.saturating_sub(cx.timings.last_ddl)).await;
+        let _ = wait.pause(time.saturating_sub(cx.timings.last_ddl)).await;
         rows.ask_each_schema(&cx.nodes, cx.pass, &cx.timings, state);
     }
-    end.await;
+    wait.sit_out().await;
     cx.timings.seconds.settle += time.as_secs_f64();
     Answer::Done
 }

@@ -103,7 +103,7 @@ async fn has_triggers(nodes: &mut Nodes, node: usize, table: &TableName) -> Resu
 async fn reload_where_due(cx: &mut Context<'_>, table: &TableName, patience: Duration) {
     let Some(nodes) = cx.nodes.reloads.due.get(table).cloned() else { return };
     // In a roll the node has no clients, and an eviction would abort those of the others.
-    let may_evict = patience > BRIEF_RELOAD_TIMEOUT && !cx.nodes.must_go_on;
+    let may_evict = patience > BRIEF_RELOAD_TIMEOUT && !cx.nodes.mode.must_go_on;
     if let Err(error) = Box::pin(cx.sender().reload_triggers(table, nodes, patience, may_evict)).await {
         tracing::info!("The triggers of {table} were not reloaded: {}", ClusterError::from(error));
     }

@@ -32,7 +32,7 @@ pub(crate) async fn run_if_due(nodes: &mut Nodes) {
 pub(crate) async fn run_on_all_nodes(nodes: &mut Nodes) {
     let tables = nodes.upkeep.tables.clone();
     // A drain takes any session on its node for a client.
-    if tables.is_empty() || nodes.must_go_on {
+    if tables.is_empty() || nodes.mode.must_go_on {
         return;
     }
     let on_node = async |_, observer: &mut Session| {

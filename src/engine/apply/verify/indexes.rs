@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use crate::cluster::{ClusterError, LockingSession, check_indexes, check_indexes_paused};
 use crate::engine::apply::context::Context;
@@ -22,6 +22,7 @@ use crate::engine::apply::shadow_table::journal::note_sound_indexes;
 use crate::engine::apply::step::turn::{Turns, not_caught_up};
 use crate::engine::apply::trigger_cache;
 use crate::engine::runtime::signals::{Signals, Stop};
+use crate::engine::runtime::wait::Wait;
 use crate::event::Event;
 use crate::plan::{Method, NewIndexes, Plan, VerifyRows};
 use crate::report::verify_indexes::verdict;
@@ -105,10 +106,10 @@ async fn read_paused(
         while !is_over.get() {
             turns.keep_drained(&cx.nodes, &mut cx.run, node).await;
             // Clients that a reloaded balancer has sent there would hang in their writes.
-            if stop.is_asked.get() || cx.run.drain_was_lost {
+            if stop.is_asked() || cx.run.drain_was_lost {
                 return cx.nodes.observer(node).await?.query(&kill).await.map(drop);
             }
-            sleep(BALANCER_CHECK_INTERVAL).await;
+            Wait::new("the next look at the balancers", BALANCER_CHECK_INTERVAL, stop.clone()).sit_out().await;
         }
         Ok(())
     };

@@ -10,7 +10,7 @@ use crate::engine::apply::watch::checksums;
 use crate::engine::shadow_table::surroundings::show_create;
 use crate::plan::facts::TableName;
 use crate::plan::past::FirstDefinition;
-use crate::plan::{GUARD_PREFIX, Replay, SourceColumn};
+use crate::plan::{Replay, SourceColumn, TriggerKind};
 use crate::server_error;
 use crate::sql::Dialect;
 use crate::text::thousands;
@@ -71,7 +71,7 @@ impl Probe<'_> {
 
     pub(super) async fn programs(&self, dialect: Dialect) -> Result<Vec<Program>, ClusterError> {
         let mut all = self.ask(async |session| programs(session, dialect).await).await?.all;
-        all.retain(|program| !program.object.name.starts_with(GUARD_PREFIX));
+        all.retain(|program| TriggerKind::serves_application(&program.object.name));
         Ok(all)
     }
 

@@ -6,7 +6,7 @@ pub(super) mod old_texts;
 use crate::cluster::{Connector, Programs, programs};
 use crate::ddl::ServerProfile;
 use crate::plan::facts::Unseen;
-use crate::plan::{GUARD_PREFIX, Named};
+use crate::plan::{Named, TriggerKind};
 
 /// Reads all stored programs from the first node that answers. `None` if the migration concerns none of them.
 pub(super) async fn read(connector: &Connector, named: &Named, profile: &ServerProfile) -> Option<Programs> {
@@ -19,7 +19,7 @@ pub(super) async fn read(connector: &Connector, named: &Named, profile: &ServerP
         match connector.observe(node, async |session| programs(session, dialect).await).await {
             Ok(mut seen) => {
                 // The triggers of a stopped run are gone before another run begins.
-                seen.all.retain(|program| !program.object.name.starts_with(GUARD_PREFIX));
+                seen.all.retain(|program| TriggerKind::serves_application(&program.object.name));
                 return Some(seen);
             }
             Err(error) => why = why.or(Some(error)),

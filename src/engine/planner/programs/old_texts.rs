@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::cluster::{ClusterError, Connector, Node, Session, disabled_events, snapshot_of};
 use crate::ddl::ast::Kind;
 use crate::ddl::{Reason, ServerProfile};
-use crate::plan::{GUARD_PREFIX, OldText, Plan, PlannedStatement};
+use crate::plan::{OldText, Plan, PlannedStatement, TriggerKind};
 use crate::reason_code::ReasonCode;
 use crate::sql::{Dialect, without_secrets};
 use crate::verify::{Definition, Object, ObjectKind, SchemaSnapshot};
@@ -98,7 +98,7 @@ impl Today {
                 triggers.push((Object::new(ObjectKind::Trigger, database, row.get::<String>(0)?), row.get(1)?));
             }
         }
-        triggers.retain(|(trigger, _)| !trigger.name.starts_with(GUARD_PREFIX));
+        triggers.retain(|(trigger, _)| TriggerKind::serves_application(&trigger.name));
         let collation = session.query("SELECT @@collation_connection").await?.scalar()?;
         Ok(Self { definitions, triggers, disabled: Vec::new(), collation })
     }

@@ -2,11 +2,13 @@
 
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, timeout};
 
 use super::sample;
 use super::table_cache::TableCache;
 use crate::cluster::{ClusterError, Connector, Node, Session};
+use crate::engine::runtime::signals::Stop;
+use crate::engine::runtime::wait::Wait;
 use crate::join::join_all;
 use crate::run::hang::{Hang, Judgement, NodeSample, Round, judge};
 
@@ -22,7 +24,7 @@ pub(crate) async fn find_hang(connector: &Connector) -> Option<Hang> {
     let mut probe = Probe::new(connector);
     let mut judgement = probe.sample_and_judge(|_| true).await;
     for _ in 0..ROUNDS {
-        sleep(ROUND_INTERVAL).await;
+        Wait::new("the next look at the nodes", ROUND_INTERVAL, Stop::BY_DROP).sit_out().await;
         judgement = probe.sample_and_judge(|_| true).await;
         if judgement != Judgement::Undecided {
             break;

@@ -1,9 +1,5 @@
 //! Makes a shadow table and starts its mirror, and takes both away again.
 
-use std::time::Duration;
-
-use tokio::time::sleep;
-
 use super::foreign_keys::{relink, stop_restricting};
 use super::side_effects::exact_alter;
 use super::triggers::{drop_temporary, make_mirrors};
@@ -13,12 +9,13 @@ use crate::engine::shadow_table::surroundings::{definition, show_create};
 use crate::ordering::{NodeDdl, comment_for_all_servers};
 use crate::plan::facts::TableName;
 use crate::plan::{Keyless, ShadowTable, shape};
+use crate::retry::{Backoff, retry};
 use crate::run::Fault;
 
 /// The most attempts to raise the shadow table's AUTO_INCREMENT to the original's, which client inserts keep advancing.
 const RAISE_COUNTER_ATTEMPTS: usize = 3;
 /// How often, and at which interval, the counters are read again while they differ between the nodes.
-const COUNTER_POLLS_AND_INTERVAL: (usize, Duration) = (20, Duration::from_millis(50));
+const COUNTER_POLLS_AND_INTERVAL: (u32, Backoff) = (20, Backoff::Steady(50));
 
 impl Sequence<'_> {
     /// Puts the new cascading foreign keys on the original tables. Children come first, so that no cascade orphans a row.
@@ -103,13 +100,15 @@ impl Sequence<'_> {
             }
         }
         for table in self.tables {
-            drop_temporary(site, table, &table.table).await?;
+            // The helper tables go while the idle mirrors still show who uses them. A cached statement goes on locking them
+            // after its trigger is gone, so their DROP needs a certification key for the table.
             drop_claims(site, table).await?;
             // The log of unmirrorable writes stays if a kept table uses it: a run killed after its clean-up gets here too.
             let old = table.back.as_deref().unwrap_or(table);
             if site.nodes_having(&old.shadow()).await? == 0 {
                 drop_table(site, &old.unfit_log()).await?;
             }
+            drop_temporary(site, table, &table.table).await?;
             relink(site, &table.table, &table.early, &[]).await?;
         }
         Ok(())
@@ -157,18 +156,12 @@ async fn is_copied_by_any_alter(site: &mut impl Site, table: &TableName) -> Resu
 /// The table's counter, unless the shadow table has reached it on all nodes. While clients insert, the mirror sees to that.
 async fn missed_counter(site: &mut impl Site, table: &ShadowTable) -> Result<Option<u64>, ClusterError> {
     let wanted = counters(site, &table.table).await?.into_iter().max().unwrap_or(0);
-    for _ in 0..COUNTER_POLLS_AND_INTERVAL.0 {
-        let reached = counters(site, &table.shadow()).await?;
-        if reached.iter().all(|counter| *counter >= wanted) {
-            return Ok(None);
-        }
-        // An open transaction shows in the counters of its own node only.
-        if reached.iter().all(|counter| *counter < wanted) {
-            break;
-        }
-        sleep(COUNTER_POLLS_AND_INTERVAL.1).await;
-    }
-    Ok(Some(wanted))
+    let behind = |counters: Vec<u64>| counters.iter().filter(|counter| **counter < wanted).count();
+    let ((polls, interval), all) = (COUNTER_POLLS_AND_INTERVAL, site.node_count());
+    // An open transaction shows in the counters of its own node only.
+    let nodes_behind =
+        retry!(polls, interval, behind(counters(site, &table.shadow()).await?), some if (1..all).contains(some));
+    Ok((nodes_behind > 0).then_some(wanted))
 }
 
 /// Whether each node makes the draft by itself, which gives no statement a certification key for the live table.

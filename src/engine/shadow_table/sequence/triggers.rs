@@ -25,7 +25,7 @@ use crate::engine::shadow_table::own_triggers::{
 use crate::groups::grouped;
 use crate::ordering::NodeDdl;
 use crate::plan::facts::TableName;
-use crate::plan::{Mirror, STAND_IN_PREFIX, ShadowTable};
+use crate::plan::{Mirror, ShadowTable, TriggerKind};
 use crate::sql::{SessionSetup, quote_account};
 
 /// Makes the mirror triggers of `table` on the table `on`, on every node.
@@ -60,7 +60,8 @@ pub(super) async fn drop_temporary(site: &mut impl Site, table: &ShadowTable, on
             temporary_trigger_names(site.node(node).await?, table, on).await?.into_iter().map(|name| (name, node)),
         );
     }
-    let (stand_ins, mirrors): (Vec<_>, Vec<_>) = found.into_iter().partition(|it| it.0.starts_with(STAND_IN_PREFIX));
+    let (stand_ins, mirrors): (Vec<_>, Vec<_>) =
+        found.into_iter().partition(|it| TriggerKind::of(&it.0) == Some(TriggerKind::StandIn));
     let mut list = logged_drops(site, &on.database, grouped(stand_ins).iter().map(|(name, _)| name));
     list.extend(mirrors.iter().map(|(name, node)| NodeDdl::drop_trigger(*node, &on.database, name)));
     site.on_each_node(&list).await
@@ -226,7 +227,7 @@ pub(super) async fn restore_collations(
 }
 
 fn stand_in_name(table: &ShadowTable, number: usize) -> String {
-    format!("{STAND_IN_PREFIX}{}_{number}", table.tag)
+    TriggerKind::StandIn.name(&table.tag, number)
 }
 
 async fn has_trigger(session: &mut Session, table: &TableName, name: &str) -> Result<bool, ClusterError> {

@@ -3,8 +3,6 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
-
 use super::unsupported_halt;
 use crate::cluster::facts::table_graph;
 use crate::cluster::{ClusterError, Session};
@@ -14,6 +12,8 @@ use crate::engine::apply::safeguard::gtid::{Gtid, Reserved, position};
 use crate::engine::apply::sender::binlog::last_used;
 use crate::engine::apply::sender::no_wait::{cache_instances_query, table_of};
 use crate::engine::runtime::node_state::ddl_condition_or;
+use crate::engine::runtime::signals::Stop;
+use crate::engine::runtime::wait::Wait;
 use crate::engine::shadow_table::own_triggers::database_collation;
 use crate::engine::shadow_table::sequence::{Halt, Site, drop_table, session_setup_for};
 use crate::ordering::{AWAITING_DROP_PREFIX, Ddl, NodeDdl, TableGraph};
@@ -57,13 +57,12 @@ impl<'n> RepairScript<'n> {
              ID <> CONNECTION_ID()",
             ddl_condition_or(&[])
         );
-        let deadline = Instant::now() + LEFTOVER_DDL_TIMEOUT;
+        let mut wait = Wait::new("the DDL of the stopped run to end", LEFTOVER_DDL_TIMEOUT, Stop::BY_DROP);
         for node in [nodes.writer].into_iter().chain(nodes.non_writers()) {
             while !nodes.observer(node).await?.query(&running).await?.is_empty() {
-                if Instant::now() > deadline {
+                if wait.pause(Duration::from_millis(50)).await.is_err() {
                     return Err(unsupported_halt(format!("DDL is still running on node {}.", nodes.name(node))));
                 }
-                sleep(Duration::from_millis(50)).await;
             }
         }
         let graph = table_graph(nodes.writer_observer().await?).await?;

@@ -72,10 +72,12 @@ use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use self::node_locks::NodeLocks;
 use crate::cluster::{ClusterError, Connector, Node};
+use crate::engine::runtime::signals::Stop;
+use crate::engine::runtime::wait::Wait;
 use crate::join::join_all;
 use crate::ordering::DdlFootprint;
 use crate::sql::TableName;
@@ -111,6 +113,7 @@ impl Moment {
         deadline: Instant,
         distant_until: Instant,
     ) -> Result<bool, ClusterError> {
+        let mut wait = Wait::new("a quiet moment", deadline.saturating_duration_since(Instant::now()), Stop::NEVER);
         loop {
             if Instant::now() > distant_until {
                 join_all(self.0.iter_mut().map(NodeLocks::give_up_distant)).await;
@@ -121,10 +124,9 @@ impl Moment {
                 return Ok(true);
             }
             try_join_all(self.0.iter_mut().map(NodeLocks::unlock)).await?;
-            if Instant::now() > deadline {
+            if wait.pause(PAUSE).await.is_err() {
                 return Ok(false);
             }
-            sleep(PAUSE).await;
         }
     }
 
@@ -147,12 +149,12 @@ impl Moment {
             return Ok(true);
         }
         let mut reached = try_join_all(self.0.iter_mut().map(NodeLocks::last_committed)).await?;
-        let (highest, deadline) = (reached.iter().copied().max(), Instant::now() + CATCH_UP_TIMEOUT);
+        let highest = reached.iter().copied().max();
+        let mut wait = Wait::new("the nodes to catch up", CATCH_UP_TIMEOUT, Stop::NEVER);
         while reached.iter().copied().min() < highest {
-            if Instant::now() > deadline {
+            if wait.pause(PAUSE).await.is_err() {
                 return Ok(false);
             }
-            sleep(PAUSE).await;
             reached = try_join_all(self.0.iter_mut().map(NodeLocks::last_committed)).await?;
         }
         Ok(true)

@@ -5,12 +5,14 @@ use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::relay::{Latch, QueuedRelay, Relay};
 use crate::cluster::{ClusterError, Connector, LockingSession, Node};
 use crate::engine::apply::sender::bounded_wait::bounded_lock_sql;
 use crate::engine::runtime::node_state::ddl_condition_or;
+use crate::engine::runtime::signals::Stop;
+use crate::engine::runtime::wait::Wait;
 use crate::join::join_all;
 use crate::ordering::{DdlFootprint, MOST_RELAYS};
 use crate::sql::TableName;
@@ -209,6 +211,8 @@ impl NodeLocks {
 
     async fn give_way(&mut self, answered: &watch::Receiver<Option<Instant>>) -> Result<(), ClusterError> {
         let (began, mut is_handed_over, mut was_seen) = (Instant::now(), false, false);
+        let limit = self.arrival.max(Duration::from_secs(self.seconds));
+        let mut wait = Wait::new("the statement to arrive", limit, Stop::NEVER).announced();
         let (mut waits_since, mut unclear_since) = (None, None::<Instant>);
         if !self.relays.is_empty() {
             self.watcher.lock(&self.latch.shut_sql(), Duration::from_secs(self.seconds)).await?;
@@ -245,7 +249,7 @@ impl NodeLocks {
                     break;
                 }
             }
-            sleep(POLL + began.elapsed() / 50).await;
+            let _ = wait.pause(POLL + began.elapsed() / 50).await;
         }
         tracing::info!("The quiet moment on {} has ended before its statement.", self.watcher.node());
         Ok(())
@@ -254,14 +258,15 @@ impl NodeLocks {
     /// Queues the relays behind the waiting statement, and lets that in. False if they are not queued by the `deadline`.
     async fn hand_over(&mut self, deadline: Instant) -> Result<bool, ClusterError> {
         let holder = self.write.as_ref().map_or(0, |locker| locker.session.thread_id());
+        let mut wait =
+            Wait::new("the relays to queue", deadline.saturating_duration_since(Instant::now()), Stop::NEVER);
         for relays in [std::mem::take(&mut self.relays), std::mem::take(&mut self.second_relays)] {
             let mut are_queued = relays.is_empty();
             self.queued.extend(relays.into_iter().map(|relay| relay.queue_behind(holder)));
             while !are_queued {
-                if Instant::now() > deadline {
+                if wait.pause(POLL).await.is_err() {
                     return Ok(false);
                 }
-                sleep(POLL).await;
                 let waiting = self.read_processlist().await?.waiting;
                 are_queued = self.queued.iter().all(|relay| waiting.contains(&relay.thread) || relay.has_answered());
             }

@@ -83,7 +83,7 @@ impl Nodes {
             {
                 return Ok(());
             }
-            self.sender.check_stop()?;
+            self.mode.check_stop()?;
             session.tie_to_lease(self).await?;
         }
         let tables = footprint.needed_free();

@@ -1,0 +1,61 @@
+//! What the rules of the present action mean for the safeguards.
+
+use super::send_error::SendError;
+use crate::engine::runtime::signals::Stop;
+use crate::run::{Goal, OnSignal, Rules, State};
+
+pub(crate) struct Mode {
+    /// The work must not fail for another node, as while one is drained. Members and barrier come afterwards.
+    pub(crate) must_go_on: bool,
+    /// A risk that the user has not accepted refuses the work. A clean-up takes the risk, because it must end.
+    pub(crate) needs_consent: bool,
+    /// How a signal reaches the sender and the waits.
+    pub(crate) stop: Stop,
+}
+
+impl Mode {
+    /// For the end of a run, and for DDL outside of one.
+    pub(crate) const CLEAN_UP: Self = Self { must_go_on: false, needs_consent: false, stop: Stop::NEVER };
+
+    /// `accepts_risk` says whether the user has answered in advance.
+    pub(crate) fn of(rules: Rules, state: &State, accepts_risk: bool, stop: &Stop) -> Self {
+        Self {
+            must_go_on: state.nodes.iter().any(|node| !node.in_service()),
+            needs_consent: state.goal == Goal::Forward && !rules.is_clean_up && !accepts_risk,
+            stop: match rules.on_signal {
+                OnSignal::Withheld => stop.clone(),
+                OnSignal::Dropped => Stop::BY_DROP,
+                // The drivers of the first three listen themselves, and no statement of theirs is given up half-way.
+                OnSignal::Recalled | OnSignal::Killed | OnSignal::Asked | OnSignal::Finishes => Stop::NEVER,
+            },
+        }
+    }
+
+    /// Fails once if a signal has come. What takes the action back is then sent as usual.
+    pub(crate) fn check_stop(&mut self) -> Result<(), SendError> {
+        if !self.stop.is_asked() {
+            return Ok(());
+        }
+        self.pass_point_of_no_return();
+        Err(SendError::Cancelled)
+    }
+
+    /// From now on the action runs to its end.
+    pub(crate) fn pass_point_of_no_return(&mut self) {
+        self.stop = Stop::NEVER;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_signal_cancels_one_statement_and_not_its_clean_up() {
+        let stop = Stop::on_request();
+        let mut mode = Mode { stop: stop.clone(), ..Mode::CLEAN_UP };
+        assert!(mode.check_stop().is_ok());
+        stop.ask();
+        assert_eq!([mode.check_stop().is_ok(), mode.check_stop().is_ok()], [false, true]);
+    }
+}
