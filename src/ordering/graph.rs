@@ -129,6 +129,13 @@ impl TableGraph {
         self.trigger_targets.get_or_init(|| trigger_targets(&self.programs, &self.programs, &self.server))
     }
 
+    /// The other tables whose triggers can write to this one. Their write sets name it, also where no trigger has changed a row.
+    pub(crate) fn trigger_writers(&self, table: &TableName) -> Tables {
+        let own = Tables::from([self.server.fold(table.clone())]);
+        let written = self.trigger_targets().written.iter();
+        &reachable(own.clone(), written.map(|(table, target)| (target, table))) - &own
+    }
+
     /// The tables whose triggers read or write one of `tables`.
     pub(super) fn trigger_users(&self, tables: &Tables) -> Tables {
         let names = Tables::from_iter(tables.iter().map(lower));

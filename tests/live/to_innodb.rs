@@ -14,6 +14,7 @@ pub fn tests() -> Vec<Test> {
     vec![
         test!(Full, only_the_table_rejects_writes_meanwhile),
         test!(Full, rows_that_differ_behind_the_fence_are_not_converted),
+        test!(Quick, a_table_that_a_trigger_writes_is_not_converted_node_by_node),
         test!(Long, a_killed_conversion_is_resumed_or_undone),
     ]
 }
@@ -88,6 +89,24 @@ async fn only_the_table_rejects_writes_meanwhile() -> Result<(), Error> {
     sandbox.nodes()[1].execute("DELETE FROM shop.log WHERE id > 10").await?;
     assert_same_rows(&sandbox, "shop.log").await;
     assert_eq!(value(&sandbox, "select sum(n) from shop.log").await?, "55");
+    Ok(())
+}
+
+async fn a_table_that_a_trigger_writes_is_not_converted_node_by_node() -> Result<(), Error> {
+    let sandbox = shared().await;
+    fill(&sandbox, "MyISAM").await?;
+    let node = &sandbox.nodes()[0];
+    node.execute_in("shop", "CREATE PROCEDURE note(id INT) INSERT INTO log VALUES (-id, 0)").await?;
+    let apply = [&["apply", "--yes"], &CONVERT[..]].concat();
+    for body in ["INSERT INTO log SELECT -NEW.id, 0 FROM DUAL WHERE NEW.id < 0", "CALL note(NEW.id)"] {
+        node.execute_in("shop", &format!("CREATE OR REPLACE TRIGGER audit AFTER UPDATE ON t FOR EACH ROW {body}"))
+            .await?;
+        all_caught_up(&sandbox).await;
+        assert_says(&schema(&sandbox, &apply).expect_code(3), &["A trigger of shop.t can write", "cluster-hang"]);
+    }
+    schema(&sandbox, &[&["plan", "--accept", "cluster-hang"], &CONVERT[..]].concat()).expect_code(0);
+    schema(&sandbox, &["apply", "--yes", CONVERT[0], "--method", "toi", "-e", CONVERT[4]]).expect_code(0);
+    assert!(assert_equal(&sandbox, "shop.log").await.contains("InnoDB"));
     Ok(())
 }
 

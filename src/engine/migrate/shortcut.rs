@@ -154,7 +154,7 @@ async fn become_clear(connector: &Connector, objects: &Objects) -> bool {
         catch_up(connector, Duration::from_secs(1)).await;
         all_nodes_are_clear(connector, objects).await
     };
-    retry!(3, Backoff::Steady(20), look().await, false)
+    retry!(3, Backoff::Steady(20), look().await, is_clear if !*is_clear)
 }
 
 async fn is_tiny(connector: &Connector, node: &Node, table: Option<&TableName>) -> bool {

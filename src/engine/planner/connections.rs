@@ -39,6 +39,8 @@ pub(super) fn annotate(mut graph: TableGraph, nodes: &[NodeObservation], analyse
             let connections = &mut analysis.methods.connections;
             let unordered = graph.locks(&ddl).unordered;
             connections.tables = graph.connected(&ddl);
+            let altered = analysis.effect.tables.first().filter(|_| analysis.effect.kind == Kind::AlterTable);
+            connections.trigger_writers = altered.map(|table| graph.trigger_writers(table)).unwrap_or_default();
             if let Some(spelling) = graph.spell_as_rename_away(&ddl, 0) {
                 let removed = graph.removed_by(&ddl);
                 connections.can_rename_away =
@@ -96,6 +98,14 @@ pub(super) async fn rule_out_hanging_methods(
     let mut ruled_out = false;
     for (planned, analysis) in plan.statements.iter().zip(analyses) {
         let connections = &mut analysis.methods.connections;
+        // A conversion lasts so long that it does not matter whether those tables are being written at present.
+        if let (true, Some(writer), None) =
+            (planned.rolls_in_service(), connections.trigger_writers.first(), &connections.hang)
+        {
+            let reason = Reason::new(CLUSTER_HANG, conversion_hang_warning(writer));
+            connections.hang = Some(Hang { method: planned.method(), reason, may_roll });
+            ruled_out = true;
+        }
         let exposed = match planned.method() {
             Method::Toi | Method::ShadowColumn => &connections.unordered,
             // That tool makes its triggers in TOI, and names no other table.
@@ -114,6 +124,16 @@ pub(super) async fn rule_out_hanging_methods(
         }
     }
     ruled_out
+}
+
+/// The write sets of a converted node name the table. Another node's applier then waits for MyISAM's table lock, and the client that
+/// holds it waits for the applier (seen on 10.11.19). No fence on the converted table keeps such a write set out.
+fn conversion_hang_warning(writer: &TableName) -> String {
+    format!(
+        "A trigger of {writer} can write to its table. While only some nodes have converted that table, a write to {writer} can hang \
+         the whole cluster, even if the trigger changes no row. Convert it on all nodes at once with `--method toi`, or drop the \
+         trigger for that time. If nobody writes to {writer} meanwhile, add --accept {CLUSTER_HANG}."
+    )
 }
 
 #[cfg(test)]

@@ -27,7 +27,9 @@ impl Runner<'_> {
     /// Drains and stops the node if it is a cluster of its own: clients may also reach it past the balancers. Returns
     /// what to tell the operator.
     pub(super) async fn isolate_if_apart(&mut self, name: &str) -> Option<String> {
-        if !retry!(5, Backoff::Steady(100), Members::read(self.connector).await.is_in_other_component(name), true) {
+        let members =
+            retry!(5, Backoff::Steady(100), Members::read(self.connector).await, it if it.is_in_other_component(name));
+        if !members.is_in_other_component(name) {
             return None;
         }
         self.run.writer.avoid_node(Some(name)).await;

@@ -18,6 +18,8 @@ pub struct Connections {
     pub(crate) tables: BTreeSet<TableName>,
     /// Those against which no known spelling orders it.
     pub(crate) unordered: BTreeSet<TableName>,
+    /// The other tables whose triggers can write to the statement's table.
+    pub(crate) trigger_writers: BTreeSet<TableName>,
     pub(crate) hang: Option<Hang>,
     /// The statement deletes tables that can be renamed away, and dropped on each node.
     pub(crate) can_rename_away: bool,
@@ -48,7 +50,7 @@ impl Connections {
             decision.reasons.push(hang.reason.clone());
             return decision;
         }
-        if hang.may_roll && wanted == Override::Auto {
+        if hang.may_roll && hang.method != Method::Rsu && wanted == Override::Auto {
             const COULD_HANG: &str = "In TOI it could hang the cluster, because clients write to a connected table.";
             let roll = decide(Override::Rsu);
             if roll.method == Method::Rsu && !roll.guarded {
