@@ -9,7 +9,7 @@ use nix::sys::signal::Signal;
 
 use crate::resume::{Running, quick_config};
 use crate::running::{assert_all_home, cluster};
-use crate::shadow_table::tripwire::{End, Tripwire};
+use crate::shadow_table::tripwire::{End, Step, Tripwire};
 use crate::support::{Test, all_caught_up, database, schema_with, until};
 
 /// The tests of this area.
@@ -18,6 +18,7 @@ pub fn tests() -> Vec<Test> {
         test!(Long, come_and_go_under_load),
         test!(Full, a_killed_run_is_finished),
         test!(Full, a_drop_that_was_killed_half_way_is_finished),
+        test!(Full, a_trigger_that_was_always_empty_survives_an_abort),
         test!(Quick, a_forgotten_name_is_no_obstacle),
     ]
 }
@@ -148,6 +149,22 @@ async fn a_drop_that_was_killed_half_way_is_finished() -> Result<(), Error> {
         assert!(found.iter().all(|one| one.starts_with("later ") && !one.contains("own")), "{found:?}");
     }
     assert_all_home(&sandbox).await;
+    Ok(())
+}
+
+async fn a_trigger_that_was_always_empty_survives_an_abort() -> Result<(), Error> {
+    let sandbox = cluster().await;
+    filled(&sandbox, "tr_idle").await;
+    sandbox.nodes()[0].execute("create trigger tr_idle.own after delete on tr_idle.t for each row BEGIN END").await?;
+    all_caught_up(&sandbox).await;
+    let wire = Tripwire::before(&sandbox).await;
+    let is_drop = |step: &Step| step.sql.starts_with("DROP TRIGGER") && step.sql.contains("own");
+    let end = wire.hold_back(&["apply", "-e", "drop trigger tr_idle.own"], is_drop).await;
+    assert!(matches!(end, End::Killed(_)), "{end:?}");
+    let end = wire.run(&["abort"], |_| false).await;
+    assert!(matches!(end, End::Exit(0)), "{end:?}");
+    let found = triggers(&sandbox, "tr_idle").await;
+    assert!(found.iter().all(|one| one.starts_with("own ")), "{found:?}");
     Ok(())
 }
 

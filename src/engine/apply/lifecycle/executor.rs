@@ -80,7 +80,7 @@ impl<'a> Executor<'a> {
         let cx = &mut self.cx;
         cx.nodes.mode.pass_point_of_no_return();
         if rules.after.contains(&FollowUp::Reload) {
-            Box::pin(reload_triggers(cx, action, &answer)).await;
+            Box::pin(reload_triggers(cx, state, action, &answer)).await;
         }
         for problem in std::mem::take(&mut cx.nodes.sender.purge.problems) {
             cx.hint(problem);
@@ -228,10 +228,11 @@ async fn prepare_purge_pause(cx: &mut Context<'_>) {
 }
 
 /// Reloads the triggers of the tables that an action has changed. In a roll, that is before the node gets its clients back.
-async fn reload_triggers(cx: &mut Context<'_>, action: &Action, answer: &Answer) {
+async fn reload_triggers(cx: &mut Context<'_>, state: &State, action: &Action, answer: &Answer) {
     let statements = match *answer {
         Answer::Done => cx.pass.statements(),
-        Answer::PassesDone(sent) => Batch::of(cx.plan, cx.pass.number, sent).statements,
+        // A batch has moved `cx.pass` on to its last statement.
+        Answer::PassesDone(sent) => Batch::of(cx.plan, state.pass, sent).statements,
         _ => return,
     };
     let nodes = action.node().map_or(0..cx.nodes.len(), |node| node..node + 1);

@@ -27,8 +27,9 @@ pub(crate) async fn wait_for_statements_naming(nodes: &mut Nodes, name: &str) ->
             let wait = wait.get_or_insert_with(|| nodes.wait_for(what(), nodes.patience));
             if let Err(why) = wait.pause(POLL_INTERVAL).await {
                 nodes.mode.check_stop()?;
-                let text =
-                    format!("{why} It may belong to this run. Let it end, or kill it, and then run `schema resume`.");
+                let text = format!(
+                    "{why} It may belong to this run. Let it end, or kill it, before you resume or abort the run."
+                );
                 return Err(ClusterError::Unsupported(text).into());
             }
         }

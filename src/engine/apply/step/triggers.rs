@@ -5,7 +5,7 @@
 
 use tokio::time::Instant;
 
-use crate::cluster::ClusterError;
+use crate::cluster::{ClusterError, Session};
 use crate::ddl::ast::Kind;
 use crate::ddl::parse;
 use crate::engine::apply::context::Context;
@@ -14,10 +14,11 @@ use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::safeguard::send_error::SendError;
 use crate::engine::apply::sender::binlog;
 use crate::engine::apply::sender::no_wait::table_of;
+use crate::engine::runtime::fingerprint::{affected_objects, fingerprint};
 use crate::engine::shadow_table::own_triggers::is_emptied;
 use crate::event::Event;
 use crate::ordering::NodeDdl;
-use crate::run::{Answer, State};
+use crate::run::{Answer, Direction, State};
 use crate::sql::{Dialect, SessionSetup, TableName, quote_account, with_definer, without_secrets};
 
 /// The definer of a trigger, and the session setup to run before its statement.
@@ -64,7 +65,13 @@ pub(crate) async fn finish_interrupted_drop(cx: &mut Context<'_>, state: &State)
     let Some(direction) = state.method.sent_direction().filter(|_| is_of_trigger) else { return Ok(()) };
     let Some((statement, sql, before)) = cx.pass.sql_to_send(0, direction) else { return Ok(()) };
     let Some((database, name)) = dropped_trigger(&sql, cx.plan.dialect(), &before) else { return Ok(()) };
-    let emptied = cx.nodes.on_all(async |_, observer| is_emptied(observer, &database, &name).await).await;
+    let (objects, untouched) =
+        (affected_objects(&cx.pass.statements()), &state.chain[usize::from(direction == Direction::Back)]);
+    // The application's trigger may have been empty all along.
+    let was_emptied = async |_, observer: &mut Session| {
+        Ok(is_emptied(observer, &database, &name).await? && Some(fingerprint(observer, &objects).await?) != *untouched)
+    };
+    let emptied = cx.nodes.on_all(was_emptied).await;
     // The survey reports a node that does not answer.
     let nodes = (0..emptied.len()).filter(|node| emptied[*node] == Ok(true));
     let list = Vec::from_iter(nodes.map(|node| NodeDdl::drop_trigger(node, &database, &name).with_gtid_place(0)));
