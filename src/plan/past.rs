@@ -3,7 +3,7 @@
 //! `apply` sees a whole migration, and puts triggers before a backfill whose source will go. A tool sends one statement at a
 //! time. So the same analysis runs over its past and its next statement, and says what must be noted now, or checked now.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -56,6 +56,8 @@ pub(crate) struct FirstDefinition {
 
 pub(crate) struct Past<'a> {
     pub(crate) definitions: Vec<&'a FirstDefinition>,
+    /// The default collation of each database, which a table gets that the tool creates there.
+    pub(crate) collations: &'a BTreeMap<String, String>,
     pub(crate) programs: &'a [Program],
     pub(crate) statements: Vec<&'a Sent>,
     pub(crate) dialect: Dialect,
@@ -152,6 +154,11 @@ impl Past<'_> {
 
     fn first_catalog(&self, profile: &ServerProfile) -> Catalog {
         let mut catalog = Catalog::new(profile.settings.clone());
+        for (name, collation) in self.collations.iter().filter(|(_, collation)| !collation.is_empty()) {
+            let database = catalog.databases.entry(name.clone()).or_default();
+            database.charset = collation.split('_').next().map(str::to_owned);
+            database.collation = Some(collation.clone());
+        }
         // The server prints definitions in its plain dialect.
         let printed = Dialect::new(self.dialect.version);
         for FirstDefinition { table, sql } in &self.definitions {
@@ -293,13 +300,14 @@ mod tests {
     use super::*;
     use crate::sql::ServerVersion;
 
-    const TABLES: [(&str, Option<&str>); 3] = [
+    const TABLES: [(&str, Option<&str>); 4] = [
         (
             "t",
             Some("CREATE TABLE t (id INT PRIMARY KEY, old INT, n INT, CONSTRAINT k FOREIGN KEY (n) REFERENCES p (id))"),
         ),
         ("p", Some("CREATE TABLE p (id INT PRIMARY KEY)")),
         ("u", None),
+        ("l", Some("CREATE TABLE l (id CHAR(9) PRIMARY KEY, old INT) CHARSET latin1")),
     ];
 
     /// The concerns of the last statement, after all others have committed.
@@ -321,8 +329,15 @@ mod tests {
             TABLES.map(|(name, sql)| FirstDefinition { table: TableName::new("d", name), sql: sql.map(String::from) });
         let (next, earlier) = all.split_last().unwrap();
         let dialect = Dialect::new(ServerVersion::new(10, 11, 19));
-        Past { definitions: definitions.iter().collect(), programs: &[], statements: earlier.iter().collect(), dialect }
-            .concerns(next)
+        let collations = &BTreeMap::from([("d".to_owned(), "utf8mb4_general_ci".to_owned())]);
+        Past {
+            definitions: definitions.iter().collect(),
+            collations,
+            programs: &[],
+            statements: earlier.iter().collect(),
+            dialect,
+        }
+        .concerns(next)
     }
 
     #[test]
@@ -340,6 +355,15 @@ mod tests {
         ] {
             let found = concerns(&format!("ALTER TABLE t ADD new INT; {middle}; ALTER TABLE t DROP old"));
             assert_eq!((found.replays.len(), found.removes.len()), (replays, compared), "{middle}");
+        }
+    }
+
+    #[test]
+    fn a_new_table_has_the_character_set_of_its_database() {
+        for (charset, replays) in [("", 0), ("CHARSET latin1", 1)] {
+            let create = format!("CREATE TABLE u (id CHAR(9) PRIMARY KEY, n INT) {charset}");
+            let found = concerns(&format!("{create}; INSERT INTO u SELECT id, old FROM l; ALTER TABLE l DROP old"));
+            assert_eq!((found.replays.len(), found.removes.len()), (replays, 1 - replays), "{create}");
         }
     }
 

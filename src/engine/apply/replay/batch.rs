@@ -144,6 +144,16 @@ impl Replayer<'_> {
             Err(_) if rows.len() > 1 => return Ok(Some(Attempt::Unclear)),
             Err(error) => Err(error),
         };
+        // A copy may spell its key in another way than the source. Its values must not go unseen for that.
+        let is_respelled = |key: &Key| rows.iter().all(|row| row.key != *key);
+        if rows.len() > 1 && stored.keys().chain(computed.iter().flat_map(BTreeMap::keys)).any(is_respelled) {
+            return Ok(Some(Attempt::Unclear));
+        }
+        let under_own_key = |found: BTreeMap<Key, Values>| match rows {
+            [row] => BTreeMap::from([(row.key.clone(), Values::merged(found.into_values()))]),
+            _ => found,
+        };
+        let (stored, computed) = (under_own_key(stored), computed.map(under_own_key));
         let (none, failure) = (Values::default(), computed.as_ref().err().and_then(ClusterError::server_message));
         let judge = |row: &Row| {
             let of_row = |all| BTreeMap::<Key, Values>::get(all, &row.key).unwrap_or(&none);

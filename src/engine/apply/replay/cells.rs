@@ -31,6 +31,14 @@ pub(super) struct Values {
 }
 
 impl Values {
+    /// The values of several spellings of one key.
+    pub(super) fn merged(all: impl Iterator<Item = Self>) -> Self {
+        let mut merged =
+            all.fold(Self::default(), |one, other| Self { rows: [one.rows, other.rows].concat(), ..other });
+        merged.rows.sort();
+        merged
+    }
+
     /// Whether the backfill has a value for a column that holds a default.
     pub(super) fn lacks_any_of(&self, computed: &Self) -> bool {
         let mut cells = self.rows.iter().flatten().zip(computed.rows.iter().flatten());

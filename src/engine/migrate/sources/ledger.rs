@@ -119,11 +119,13 @@ impl Ledger {
     pub(super) fn past<'a>(
         &'a self,
         (steps, tables): &(Vec<&'a Step>, BTreeSet<TableName>),
+        collations: &'a BTreeMap<String, String>,
         programs: &'a [Program],
         dialect: Dialect,
     ) -> Past<'a> {
         Past {
             definitions: self.definitions.iter().filter(|it| tables.contains(&lower(&it.table))).collect(),
+            collations,
             programs,
             statements: steps.iter().map(|step| &step.sent).collect(),
             dialect,

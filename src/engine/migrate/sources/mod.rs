@@ -42,6 +42,8 @@ pub(super) struct Sources<'a> {
     /// The views, triggers and routines. One that the tool drops stays here, because its earlier statements have run it.
     programs: Vec<Program>,
     are_programs_current: bool,
+    /// The default collation of each database that the tool has used.
+    collations: BTreeMap<String, String>,
     /// What is to be noted when a statement has committed, by its digest.
     uncommitted: BTreeMap<String, AfterCommit>,
     pub(super) fingerprints: Fingerprints,
@@ -106,7 +108,15 @@ impl<'a> Sources<'a> {
     pub(super) fn new(connector: &'a Connector, is_dry: bool) -> Self {
         let (ledger, programs, uncommitted, fingerprints) = Default::default();
         let probe = Probe { connector, tools_node: String::new(), is_dry };
-        Self { probe, ledger, programs, are_programs_current: false, uncommitted, fingerprints }
+        Self {
+            probe,
+            ledger,
+            programs,
+            are_programs_current: false,
+            collations: BTreeMap::new(),
+            uncommitted,
+            fingerprints,
+        }
     }
 
     /// Begins a start of the tool, whose sessions are with this node.
@@ -154,7 +164,7 @@ impl<'a> Sources<'a> {
             let mut tables = std::mem::take(&mut care.concerns.tables);
             self.learn(&tables).await?;
             let around = self.ledger.steps_around(&tables);
-            care.concerns = self.ledger.past(&around, &self.programs, dialect).concerns(&care.sent);
+            care.concerns = self.ledger.past(&around, &self.collations, &self.programs, dialect).concerns(&care.sent);
             care.concerns.tables.retain(|table| !is_left_alone(table));
             let is_complete =
                 care.concerns.tables.iter().all(|it| around.1.contains(&lower(it)) && self.ledger.knows(it));
@@ -189,6 +199,7 @@ impl<'a> Sources<'a> {
                 || matches!(tree.kind, K::CreateIndex | K::DropIndex | K::DropDatabase);
         if !is_of_tables {
             self.are_programs_current = false;
+            self.collations.clear();
             if tree.kind.is_of_trigger() {
                 self.forbid_replays();
             }
@@ -217,6 +228,11 @@ impl<'a> Sources<'a> {
         let unknown = Vec::from_iter(tables.iter().filter(|table| !self.ledger.knows(table)).cloned());
         if !unknown.is_empty() {
             self.ledger.definitions.extend(self.probe.definitions(unknown).await?);
+        }
+        for TableName { database, .. } in tables {
+            if !self.collations.contains_key(database) {
+                self.collations.insert(database.clone(), self.probe.collation(database).await?);
+            }
         }
         Ok(())
     }

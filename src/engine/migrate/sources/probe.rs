@@ -7,6 +7,7 @@ use crate::cluster::{ClusterError, Connector, Session, programs};
 use crate::engine::apply::replay::earlier_fill::take_fingerprints;
 use crate::engine::apply::step::value_proof::PROVE_WITHIN;
 use crate::engine::apply::watch::checksums;
+use crate::engine::shadow_table::own_triggers::database_collation;
 use crate::engine::shadow_table::surroundings::show_create;
 use crate::plan::facts::TableName;
 use crate::plan::past::FirstDefinition;
@@ -50,6 +51,11 @@ impl Probe<'_> {
             }
         }
         Err(failure)
+    }
+
+    /// Empty if there is no such database.
+    pub(super) async fn collation(&self, database: &str) -> Result<String, ClusterError> {
+        self.ask(async |session| database_collation(session, database).await).await
     }
 
     /// A table that the account cannot read counts as absent. No plan can remove it either.
