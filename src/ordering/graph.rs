@@ -147,11 +147,15 @@ impl TableGraph {
             .collect()
     }
 
+    /// Each table with one that the server opens for writing along with it, for a trigger or a cascade.
+    pub(super) fn writes_along(&self) -> impl Iterator<Item = (&TableName, &TableName)> + Clone {
+        let by_trigger = self.trigger_targets().written.iter().map(|(table, target)| (table, target));
+        by_trigger.chain(self.foreign_keys.iter().filter(|key| key.cascades).map(|key| (&key.parent, &key.child)))
+    }
+
     /// These tables, and those that the server opens for writing along with them.
     pub(super) fn written_with(&self, tables: Tables) -> Tables {
-        let by_trigger = self.trigger_targets().written.iter().map(|(table, target)| (table, target));
-        let by_cascade = self.foreign_keys.iter().filter(|key| key.cascades).map(|key| (&key.parent, &key.child));
-        reachable(tables, by_trigger.chain(by_cascade))
+        reachable(tables, self.writes_along())
     }
 
     /// The tables whose write sets make an applier open one of `tables` for writing.
@@ -160,8 +164,7 @@ impl TableGraph {
     /// keys only for those in which a row changed, and that may be no more than one target of a trigger.
     pub(super) fn writers(&self, tables: Tables) -> Tables {
         let by_trigger = self.trigger_targets().written.iter().map(|(table, target)| (table, target));
-        let by_cascade = self.foreign_keys.iter().filter(|key| key.cascades).map(|key| (&key.parent, &key.child));
-        let written_by_clients = reachable(tables, by_trigger.clone().chain(by_cascade).map(|(from, to)| (to, from)));
+        let written_by_clients = reachable(tables, self.writes_along().map(|(from, to)| (to, from)));
         &reachable(written_by_clients, by_trigger) & &self.tables
     }
 }

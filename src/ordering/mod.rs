@@ -24,6 +24,7 @@
 
 mod follow;
 mod footprint;
+mod former_writers;
 mod graph;
 mod index_statements;
 mod locks;
@@ -38,6 +39,7 @@ mod tests;
 mod trigger_targets;
 
 pub(crate) use footprint::{DdlFootprint, MOST_RELAYS};
+pub(crate) use former_writers::FormerWrites;
 pub(crate) use graph::{ForeignKey, TableGraph};
 pub(crate) use locks::{can_hang, locks_table};
 pub(crate) use node_ddl::NodeDdl;

@@ -201,6 +201,9 @@ pub struct ScratchResult {
     /// For people: the form in which TOI sends the statement, if that is another than `execute`.
     #[serde(skip)]
     pub spelling: Option<String>,
+    /// The tables whose triggers or cascades wrote to its table until an earlier statement. It names them like connected ones.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub former_writers: Vec<TableName>,
 }
 
 /// How a run finds out whether a statement took effect, and whether it may be sent again.

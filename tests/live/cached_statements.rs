@@ -26,6 +26,7 @@ pub fn tests() -> Vec<Test> {
         test!(Quick, a_running_procedure_skips_no_trigger_at_the_swap),
         test!(Quick, a_broken_instance_is_reloaded_and_leaves_no_statement_stale),
         test!(Full, a_table_that_our_triggers_wrote_goes_with_a_key_for_their_table),
+        test!(Quick, a_table_stays_connected_after_its_trigger_or_cascade_has_gone),
         test!(Full, a_stopped_run_and_a_kept_table_get_safe_triggers),
         test!(Full, the_handler_of_a_later_pt_osc_is_replaced),
         test!(Full, a_fence_is_taken_again_before_the_run_goes_on),
@@ -342,5 +343,21 @@ async fn a_table_that_our_triggers_wrote_goes_with_a_key_for_their_table() -> Re
         value(&sandbox, "SELECT COUNT(*) FROM information_schema.tables WHERE table_schema = 'st_purge'").await?,
         "1"
     );
+    Ok(())
+}
+
+async fn a_table_stays_connected_after_its_trigger_or_cascade_has_gone() -> Result<(), Error> {
+    let sandbox = shared().await;
+    let item = "CREATE TABLE item (id INT PRIMARY KEY, t INT, CONSTRAINT f FOREIGN KEY (t) REFERENCES t (id) ON UPDATE CASCADE)";
+    loaded(&sandbox, "cs_former", &format!("{TABLES}; {item}")).await;
+    for (removal, change) in [
+        ("ALTER TABLE item DROP FOREIGN KEY f", "ALTER TABLE item MODIFY t BIGINT"),
+        ("DROP TRIGGER audited", "DROP TABLE audit"),
+    ] {
+        let options = ["--yes", "--format=ndjson", "--method=toi", "--accept=data-loss", "--database=cs_former"];
+        let ran = schema(&sandbox, &[&["apply", "-e", removal, "-e", change], &options[..]].concat()).expect_code(0);
+        let sent = ran.stdout.lines().rfind(|event| event.contains(r#""kind":"toi_sent""#)).unwrap();
+        assert!(sent.contains("`cs_former`.`t`"), "{change}: {sent}");
+    }
     Ok(())
 }

@@ -372,7 +372,9 @@ impl<'a> Planning<'a> {
         plan.pauses_purge = seen_nodes(nodes).any(|(_, facts)| facts.purge_can_stop)
             || virtual_index::first_risky_statement(nodes, &analyses).is_some();
         note_implicit_definer(&mut plan, account);
-        let is_connected = analyses.iter().any(|it| !it.methods.connections.tables.is_empty());
+        // The trigger that a statement drops may have connected the table of a later one.
+        let is_connected =
+            analyses.iter().any(|it| !it.methods.connections.tables.is_empty() || it.effect.kind.is_of_trigger());
         if let Some(graph) = &tables.graph
             && (is_connected || plan.statements.iter().any(PlannedStatement::drops_node_by_node))
         {

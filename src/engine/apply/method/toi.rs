@@ -75,7 +75,10 @@ pub(super) async fn send_in_batch(cx: &mut Context<'_>, statement: &PlannedState
 
 fn of_migration<'s>(planned: &'s PlannedStatement, via: Via<'s>) -> ToiStatement<'s> {
     ToiStatement {
-        request: Request::of_migration(&planned.execute, &planned.source),
+        request: Request {
+            former_writers: &planned.rehearsal.former_writers,
+            ..Request::of_migration(&planned.execute, &planned.source)
+        },
         via,
         number: planned.index,
         is_decisive: true,

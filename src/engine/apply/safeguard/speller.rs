@@ -30,7 +30,7 @@ pub(crate) struct Request<'a> {
     pub(crate) source: Option<&'a StatementSource>,
     /// This program wrote the statement.
     pub(crate) is_own: bool,
-    /// For a DROP TABLE: the tables whose triggers have written to that table, and are gone.
+    /// The tables whose triggers or cascades have written to its table, and are gone ([`crate::ordering::FormerWrites`]).
     pub(crate) former_writers: &'a [TableName],
 }
 
@@ -323,23 +323,12 @@ impl Speller {
         Ok(&self.graph.insert(known).0)
     }
 
-    /// The graph as the cached statements of clients see it, in which the request's former writers still have their triggers.
-    ///
-    /// A statement that was prepared under a trigger goes on locking the trigger's tables after DROP TRIGGER, and its write set
-    /// names them without a certification key. If a DROP TABLE comes just before that write set, no node can apply it. The write is
-    /// lost, or the cluster hangs (seen on 10.11.19). So the DROP needs the keys that it would need beside the trigger.
+    /// The graph as the cached statements of clients see it, in which the request's former writers are still connected.
     async fn graph_for(&mut self, observer: &mut Session, request: Request<'_>) -> Result<&TableGraph, ClusterError> {
         self.graph(observer).await?;
         let (graph, _) = self.graph.as_mut().ok_or(ClusterError::Unusable { node: String::new() })?;
-        for (number, writer) in request.former_writers.iter().enumerate() {
-            let dropped = graph.removed_by(&request.parsed(graph));
-            let writes = String::from_iter(dropped.iter().map(|table| format!("DELETE FROM {}; ", table.quoted())));
-            let name = TableName::new(&writer.database, format!("galera_schema_cached_{number}")).quoted();
-            let trigger = format!(
-                "CREATE OR REPLACE TRIGGER {name} AFTER DELETE ON {} FOR EACH ROW BEGIN {writes}END",
-                writer.quoted()
-            );
-            graph.follow(&Request::own(&trigger).parsed(graph));
+        if !request.former_writers.is_empty() {
+            graph.assume_writers(request.former_writers, &request.parsed(graph));
         }
         Ok(graph)
     }
