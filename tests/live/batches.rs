@@ -15,6 +15,7 @@ pub fn tests() -> Vec<Test> {
         test!(Quick, killed_and_aborted),
         test!(Full, frozen_and_taken_over),
         test!(Full, tiny_tables_of_a_long_plan),
+        test!(Full, the_triggers_of_each_table_are_reloaded),
         test!(Quick, a_failure_ends_one),
         test!(Full, rows_are_checked_within_one),
         test!(Quick, a_filled_table_is_left_out),
@@ -137,6 +138,29 @@ async fn a_long_transaction_is_waited_for() -> Result<(), Error> {
     assert_eq!(run.times_seen("toi_sent"), 0);
     client.query_drop("COMMIT").await.unwrap();
     assert_eq!(run.end(), 0);
+    Ok(())
+}
+
+async fn the_triggers_of_each_table_are_reloaded() -> Result<(), Error> {
+    let sandbox = shared().await;
+    let node = &sandbox.nodes()[0];
+    let for_each_table = |sql: &str| String::from_iter((0..26).map(|number| sql.replace('#', &number.to_string())));
+    database(&sandbox, "batch").await;
+    let tables =
+        "CREATE TABLE t# (id INT PRIMARY KEY); CREATE TRIGGER r# BEFORE INSERT ON t# FOR EACH ROW SET @seen = 1;";
+    node.execute_in("batch", &for_each_table(tables)).await?;
+    all_caught_up(&sandbox).await;
+    node.execute("SET wsrep_on = 0, sql_log_bin = 0; TRUNCATE mysql.general_log").await?;
+    node.execute("SET GLOBAL log_output = 'TABLE', general_log = 1").await?;
+    let ran = schema(
+        &sandbox,
+        &["apply", "--yes", "--database", "batch", "-e", &for_each_table("ALTER TABLE t# ADD n INT;")],
+    );
+    node.execute("SET GLOBAL general_log = 0, log_output = DEFAULT").await?;
+    ran.expect_code(0);
+    let reloaded = "SELECT COUNT(DISTINCT REGEXP_SUBSTR(argument, '`t[0-9]+`')) FROM mysql.general_log \
+        WHERE argument REGEXP 'FLUSH LOCAL TABLES.*`t[0-9]+`' AND user_host LIKE 'schema%'";
+    assert_eq!(node.value(reloaded).await?.as_deref(), Some("26"));
     Ok(())
 }
 
