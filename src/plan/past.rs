@@ -241,9 +241,12 @@ impl Past<'_> {
         for (removed, number) in history.exposed.iter().filter(|(removed, _)| removed.for_good) {
             let Some(reader) = self.statements.get(number - 1) else { continue };
             // Between its own queries and row changes, and inside one transaction, the tool is as safe as without `schema`.
-            // But to empty a table is to remove it, whatever the statement is called.
+            // But to empty a table is to remove it, unless the tool keeps its own records there, as in its version table.
+            let is_written =
+                |column: &SourceColumn| (1..=self.statements.len()).any(|at| history.is_written_by(at, column));
+            let removes_table = empties_table && !before.iter().filter(|it| it.is_in(removed)).any(is_written);
             let is_tools_own =
-                next.kind == SentKind::Rows && (reader.kind == SentKind::Query && !empties_table || !reader.is_done);
+                next.kind == SentKind::Rows && (reader.kind == SentKind::Query && !removes_table || !reader.is_done);
             if !is_tools_own && !replays.iter().any(|watch| watch.covers(*number, &removed.table)) {
                 let columns = before.iter().filter(|source| source.is_in(removed)).cloned().collect();
                 sources.push(RemovedSource { columns, is_whole_table: removed.column.is_none(), reader: number - 1 });
@@ -369,7 +372,11 @@ mod tests {
 
     #[test]
     fn only_a_delete_of_all_rows_removes_what_a_query_has_read() {
-        for (delete, removes) in [("DELETE FROM t", 1), ("DELETE FROM t WHERE id = 1", 0)] {
+        for (delete, removes) in [
+            ("DELETE FROM t", 1),
+            ("DELETE FROM t WHERE id = 1", 0),
+            ("INSERT INTO t (id) VALUES (1); DELETE FROM t", 0),
+        ] {
             assert_eq!(concerns(&format!("SELECT * FROM t; {delete}")).removes.len(), removes, "{delete}");
         }
     }

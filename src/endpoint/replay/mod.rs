@@ -194,9 +194,15 @@ impl Sequence {
         let noted = self.followed_by_note(queried);
         let is_pending = |(at, one): &(usize, &Completed)| {
             let is_data = |write: &Write| {
-                write.tables.iter().any(|table| tables.contains(table)) && !self.is_bookkeeping(write, queried)
+                // A loop sends the values that it has computed as constants.
+                !write.reads_rows
+                    && write.tables.iter().any(|table| tables.contains(table))
+                    && !self.is_bookkeeping(write, queried)
             };
+            // Where each earlier row change has come again, a further one is just new.
+            let is_missing = !self.passed.contains(at) || self.on_other_values.is_some();
             one.digest.is_some()
+                && is_missing
                 && !one.undone
                 && !one.is_after_stop
                 && !noted[*at]
