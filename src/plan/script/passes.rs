@@ -1,5 +1,7 @@
 //! Lists the statements that a plan will send, pass by pass.
 
+use std::borrow::Cow;
+
 use super::line::{CHUNK_BOUNDS_NOTE, Route, ScriptLine, placeholder_bound};
 use super::spellings::with_connected_tables;
 use crate::ddl::ast::Kind;
@@ -188,23 +190,23 @@ impl Script<'_> {
                 self.add(line.with_run_time_note("Unless it names a DEFINER, the run adds its own account."));
             }
             _ if statement.drops_node_by_node() => {
-                self.rename_away(line, false);
+                self.rename_away(line, Some(statement));
                 self.drop_renamed();
             }
             (Kind::CreateTable, _) if may_insert_rows(&statement.source.sql, self.dialect).is_some() => {
                 let line = line.with_run_time_note(
                     "Whether more statements must give its columns the same defaults on all nodes.",
                 );
-                self.add_spelled(line, false, false);
+                self.add_spelled(line, Some(statement), false);
             }
-            _ => self.add_spelled(line, false, false),
+            _ => self.add_spelled(line, Some(statement), false),
         }
     }
 
     /// Lists the DROP of a large table as the RENAME that stands for it in TOI. [`Self::drop_renamed`] must follow.
-    fn rename_away(&mut self, drop: ScriptLine, is_own: bool) {
+    fn rename_away(&mut self, drop: ScriptLine, of: Option<&PlannedStatement>) {
         let later = "The number in the table's new name. With under 16 MB by then, it may be dropped at once.";
-        self.add_spelled(drop.with_run_time_note(later), is_own, true);
+        self.add_spelled(drop.with_run_time_note(later), of, true);
     }
 
     fn drop_renamed(&mut self) {
@@ -266,7 +268,7 @@ impl Script<'_> {
             }
             line.why = format!("Statement {}. {}", statement.index, line.why);
             if large_drops.contains(&line.sql) {
-                self.rename_away(line, true);
+                self.rename_away(line, None);
                 has_renamed_away = true;
             } else if has_renamed_away && line.sql.starts_with("DROP TABLE") {
                 self.add(
@@ -347,15 +349,20 @@ impl Script<'_> {
 
     /// Adds a statement that this program has written, or one that does not run in TOI.
     fn add(&mut self, line: ScriptLine) {
-        self.add_spelled(line, true, false);
+        self.add_spelled(line, None, false);
     }
 
-    fn add_spelled(&mut self, mut line: ScriptLine, is_own: bool, renames_away: bool) {
+    /// `of` is the migration's statement that the line holds, or `None` if this program has written the line.
+    fn add_spelled(&mut self, mut line: ScriptLine, of: Option<&PlannedStatement>, renames_away: bool) {
         if let Some(graph) = &mut self.graph {
             let ddl = Ddl::new(&line.sql, self.dialect, line.setup.database(), graph.server);
             let kind = parse(&line.sql, self.dialect).kind;
             if line.route == Route::Toi && can_hang(kind) {
-                line.sql = with_connected_tables(graph, &ddl, is_own, renames_away).unwrap_or(line.sql);
+                let mut as_cached = Cow::Borrowed(&*graph);
+                if let Some(writers) = of.map(|it| &it.rehearsal.former_writers).filter(|writers| !writers.is_empty()) {
+                    as_cached.to_mut().assume_writers(writers, &ddl);
+                }
+                line.sql = with_connected_tables(&as_cached, &ddl, of.is_none(), renames_away).unwrap_or(line.sql);
                 if matches!(kind, Kind::DropTable | Kind::TruncateTable) {
                     line.later.get_or_insert("A table of over 16 MB may be renamed away, and dropped on each node.");
                 } else if ddl.locked_copy().is_some() {

@@ -18,7 +18,7 @@ use crate::engine::apply::context::{Context, failed, failed_by};
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::sender::binlog;
 use crate::engine::apply::sender::no_wait::table_of;
-use crate::engine::apply::sender::toi::ToiStatement;
+use crate::engine::apply::sender::toi_statement::ToiStatement;
 use crate::engine::apply::step::value_proof::{ask_all_rows, compare_copy, copy_refusal, rows_in_the_way};
 use crate::engine::apply::step::{checkpoint, temporary_triggers};
 use crate::engine::pt_osc::leftovers::{Names, Traces, traces};

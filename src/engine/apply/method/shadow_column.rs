@@ -9,7 +9,7 @@ use crate::cluster::ClusterError;
 use crate::engine::apply::context::current_pass::CurrentPass;
 use crate::engine::apply::context::{Context, answer_for_error, failed};
 use crate::engine::apply::nodes::Nodes;
-use crate::engine::apply::sender::toi::ToiStatement;
+use crate::engine::apply::sender::toi_statement::ToiStatement;
 use crate::engine::apply::step::guards::{self, guard_triggers, is_among};
 use crate::engine::apply::step::orphans::wait_for_statements_naming;
 use crate::engine::apply::step::value_proof::{copy_refusal, rows_in_the_way};

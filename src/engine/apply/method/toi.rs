@@ -10,8 +10,8 @@
 use crate::engine::apply::context::migration_session::TEXT_NOT_JOURNALED;
 use crate::engine::apply::context::{Context, failed};
 use crate::engine::apply::safeguard::speller::Request;
-use crate::engine::apply::sender::toi::ToiStatement;
 use crate::engine::apply::sender::toi_session::Via;
+use crate::engine::apply::sender::toi_statement::ToiStatement;
 use crate::engine::apply::step::triggers;
 use crate::plan::PlannedStatement;
 use crate::run::{Answer, Direction, Fault, FaultKind};

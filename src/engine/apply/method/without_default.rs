@@ -3,7 +3,7 @@
 
 use crate::cluster::ClusterError;
 use crate::engine::apply::context::{Context, answer_for_error};
-use crate::engine::apply::sender::toi::ToiStatement;
+use crate::engine::apply::sender::toi_statement::ToiStatement;
 use crate::ordering::NodeDdl;
 use crate::plan::may_insert_rows;
 use crate::run::{Answer, Direction};

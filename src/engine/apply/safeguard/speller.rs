@@ -298,6 +298,10 @@ impl Speller {
         let ddl = request.parsed(graph);
         let changed = graph.changed_by(&ddl);
         graph.follow(&ddl);
+        // What was assumed for this statement must not shape the next one.
+        if !request.former_writers.is_empty() {
+            self.invalidate_graph();
+        }
         changed
     }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use futures_util::future::LocalBoxFuture;
 
-use super::toi::ToiStatement;
+use super::toi_statement::ToiStatement;
 use super::{Sender, binlog};
 use crate::cluster::ClusterError;
 use crate::cluster::facts::{Tables, tables};

@@ -12,7 +12,7 @@ use super::no_wait::{
     self, CLOCK_TIMESTAMP, LocalStatement, PAUSE, confirm_drop, future_trigger_timestamp, table_busy_error, table_of,
 };
 use super::table_lock::{CACHED_INSTANCE_BOUNDS, NodeWork, TableLock};
-use super::toi::ToiStatement;
+use super::toi_statement::ToiStatement;
 use super::{Sender, binlog, eviction, streaming};
 use crate::cluster::ClusterError;
 use crate::ddl::ast::Kind;

@@ -105,8 +105,9 @@ pub(crate) mod quiet;
 mod still_empty;
 mod streaming;
 mod table_lock;
-pub(crate) mod toi;
+mod toi;
 pub(crate) mod toi_session;
+pub(crate) mod toi_statement;
 
 use super::context::{Context, failed_by};
 use super::nodes::Nodes;
@@ -118,7 +119,7 @@ use crate::failure::sentence;
 use crate::run::{Answer, Fault, FaultKind};
 use crate::server_error;
 use crate::sql::SessionSetup;
-use toi::ToiStatement;
+use toi_statement::ToiStatement;
 
 /// Sends DDL. What it knows between two statements is in [`super::safeguard::sender_state::SenderState`].
 pub(crate) enum Sender<'s, 'a> {

@@ -11,7 +11,7 @@ use crate::cluster::facts::{Tables, table_ids, tables};
 use crate::engine::apply::context::Context;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::safeguard::gtid::Reserved;
-use crate::engine::apply::sender::toi::ToiStatement;
+use crate::engine::apply::sender::toi_statement::ToiStatement;
 use crate::engine::apply::sender::{Sender, binlog};
 use crate::engine::runtime::active_run::ActiveRun;
 use crate::engine::shadow_table::old_tables;

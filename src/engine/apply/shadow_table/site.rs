@@ -6,7 +6,7 @@ use crate::engine::apply::context::Context;
 use crate::engine::apply::context::current_pass::CurrentPass;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::sender::no_wait;
-use crate::engine::apply::sender::toi::ToiStatement;
+use crate::engine::apply::sender::toi_statement::ToiStatement;
 use crate::engine::apply::trigger_cache;
 use crate::engine::shadow_table::sequence::{Halt, Site};
 use crate::ordering::NodeDdl;

@@ -9,7 +9,7 @@ use crate::engine::apply::context::current_pass::CurrentPass;
 use crate::engine::apply::context::{Context, answer_for_error, failed};
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::sender::blockers::wait_until_clear;
-use crate::engine::apply::sender::toi::ToiStatement;
+use crate::engine::apply::sender::toi_statement::ToiStatement;
 use crate::engine::apply::trigger_cache;
 use crate::engine::runtime::reporter::Reporter;
 use crate::event::Event;
