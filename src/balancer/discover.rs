@@ -42,6 +42,16 @@ pub async fn find(nodes: &[Node], places: &[Address]) -> (Vec<Recognised>, Vec<S
         let address = Address::Tcp { host: host.clone(), port: *port };
         let (kind, address) = match greeting {
             Some(Greeting::Mysql) => ("proxysql", address.to_string()),
+            Some(Greeting::Mariadb) if *port == ADMIN_PORTS[1] => ("proxysql", address.to_string()),
+            Some(Greeting::Mariadb) => {
+                if nodes.iter().all(|node| node.address != address) {
+                    notes.push(format!(
+                        "{address} answers as MariaDB does, like a balancer's port for clients. If it is ProxySQL's admin \
+                         port, add a [[balancer]] with kind = \"proxysql\", address = \"{address}\", user and password_file."
+                    ));
+                }
+                continue;
+            }
             Some(Greeting::Rest) => ("maxscale", format!("http://{address}")),
             Some(Greeting::Silent) => {
                 found.extend(haproxy::recognise(&address, &addresses, &mut seen, &mut notes).await);
@@ -78,6 +88,8 @@ fn is_local(host: &str) -> bool {
 enum Greeting {
     /// A server of MySQL's protocol greets whoever comes: on 6032 that is ProxySQL's admin interface.
     Mysql,
+    /// The same, with a version of MariaDB.
+    Mariadb,
     /// The peer speaks HTTP, and wants a login or knows MaxScale's first page.
     Rest,
     /// The peer sends no greeting and waits for a command.
@@ -93,7 +105,7 @@ async fn greeting(host: &str, port: u16) -> Option<Greeting> {
         // balancer's port for clients, has MariaDB's. So has ProxySQL's admin port, where `mysql-server_version` says so.
         Ok(Ok(length)) if first[3] == 0 && first[4] == 10 => {
             let is_server = String::from_utf8_lossy(&first[5..length.max(5)]).contains("MariaDB");
-            return (!is_server || port == ADMIN_PORTS[1]).then_some(Greeting::Mysql);
+            return Some(if is_server { Greeting::Mariadb } else { Greeting::Mysql });
         }
         Ok(_) => return None,
         Err(_) => {}

@@ -315,9 +315,15 @@ impl Fleet {
     /// When a balancer cannot be read, when too few nodes would go on serving, or when it must not be drained now.
     pub async fn remember(&self, node: &str) -> Result<FleetSaved, Error> {
         self.check_enough_serve_without(node).await?;
+        self.capture(node, None).await
+    }
+
+    /// Like [`Fleet::remember`], without counting the nodes that go on serving. `standby` gives up its `read_only` before the drain.
+    pub(crate) async fn capture(&self, node: &str, standby: Option<&str>) -> Result<FleetSaved, Error> {
         let mut balancers = BTreeMap::new();
         for balancer in &self.balancers {
-            balancers.insert(balancer.label().to_owned(), retry_while_unreachable(|| balancer.remember(node)).await?);
+            let state = retry_while_unreachable(|| balancer.remember_with_standby(node, standby)).await?;
+            balancers.insert(balancer.label().to_owned(), state);
         }
         Ok(FleetSaved { node: node.to_owned(), balancers })
     }
@@ -439,6 +445,7 @@ impl Fleet {
                 }
             };
             all.holds &= seen.holds;
+            all.keeps_idle_connections |= seen.keeps_idle_connections;
             all.sessions = all.sessions.zip(seen.sessions).map(|(sum, n)| sum + n);
             // One that does not count must not hide what the others have seen.
             all.begun = all.begun.map(|sum| sum + seen.begun.unwrap_or(0));

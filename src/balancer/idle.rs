@@ -142,7 +142,9 @@ impl Proof {
             // Whatever the time: a proof that has begun may end.
             return Next::Look(POLL_INTERVAL_EMPTY);
         }
-        let Some(late) = now.checked_sub(self.rules.timeout) else { return self.close_unused(now, clients) };
+        let Some(late) = now.checked_sub(self.rules.timeout) else {
+            return self.close_unused(now, if balancers.keeps_idle_connections { &[] } else { clients });
+        };
         let then = self.rules.then;
         // What is closed at the last call needs time to go.
         let grace = self.rules.timeout.max(if then == AfterDrainTimeout::CloseAll {
@@ -253,6 +255,16 @@ mod tests {
     fn client(id: u64, command: &str, since: u64) -> Client {
         let (user, host) = ("app".into(), "10.0.0.9:4711".into());
         Client { id, user, host, command: command.into(), query_id: id, since: at(since), bystander: false }
+    }
+
+    #[test]
+    fn a_connection_that_a_busy_session_keeps_is_not_unused() {
+        let (clients, rules) = ([client(1, "Sleep", 9_000)], Rules::from(&Policy::default()));
+        for keeps_idle_connections in [false, true] {
+            let watch = Watch { holds: true, sessions: Some(1), keeps_idle_connections, ..Watch::default() };
+            let next = Proof::new(rules).next_step(at(100), &watch, &clients);
+            assert_eq!(matches!(next, Next::CloseIdle(_)), !keeps_idle_connections);
+        }
     }
 
     fn at(millis: u64) -> Duration {

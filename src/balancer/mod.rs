@@ -130,6 +130,11 @@ pub trait Balancer: Send + Sync {
     /// What is there now and has to be put back later. Changes nothing, and refuses where a drain must not begin.
     fn remember<'a>(&'a self, node: &'a str) -> Pending<'a, SavedState>;
 
+    /// Like [`Balancer::remember`], where `standby` is going to give up its `read_only` before the drain.
+    fn remember_with_standby<'a>(&'a self, node: &'a str, _standby: Option<&'a str>) -> Pending<'a, SavedState> {
+        self.remember(node)
+    }
+
     /// `saved`, with what is found now in places that it does not hold yet, such as a backend that the configuration
     /// has got since. Changes nothing.
     fn extend<'a>(&'a self, _node: &'a str, saved: &'a SavedState) -> Pending<'a, SavedState> {
@@ -231,6 +236,9 @@ pub struct Watch {
     /// Sessions that have ever come to the node; a count that rises proves that one came and went between two
     /// looks. It restarts when the balancer does. `None` when it does not count them.
     pub begun: Option<u64>,
+    /// A session that is busy on another node still holds a connection to this one. It looks unused, and closing it would end
+    /// that session.
+    pub keeps_idle_connections: bool,
     /// What a person should know of this moment, one sentence each.
     pub notes: Vec<String>,
     /// Drains that were lost and set again in this look ([`Fleet::watch`]).

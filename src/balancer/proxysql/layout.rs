@@ -255,7 +255,7 @@ impl Tables {
     }
 
     /// One row of the drained node as it was `found`, with what people have changed since.
-    fn restored_row(&self, row: &ServerRow, found: &[ServerRow], given: &Given) -> ServerRow {
+    pub(super) fn restored_row(&self, row: &ServerRow, found: &[ServerRow], given: &Given) -> ServerRow {
         let of_node = || found.iter().filter(|was| was.server() == row.server());
         let Some(was) = of_node().find(|was| was.key() == row.key()).or_else(|| of_node().next()) else {
             return row.clone();
@@ -306,34 +306,99 @@ impl Tables {
         self.memory_without_leftovers(found, node).into_iter().map(repair).collect()
     }
 
-    /// What a LOAD has to publish so that `node` is back where it was `found`, with everybody else as they are now.
-    pub(super) fn runtime_for_return(&self, found: &Tables, node: Server<'_>, given: &Given) -> Vec<ServerRow> {
+    /// What a LOAD has to publish so that `node` is back. It changes only the rows of the node and of its heir, so it undoes
+    /// nothing that a monitor or an administrator has done meanwhile.
+    ///
+    /// A monitor keeps a desynced node in the offline group, whatever its `read_only`. One that `is_read_only` is left there
+    /// until the monitor's next check.
+    pub(super) fn runtime_for_return(&self, found: &Tables, node: Server<'_>, given: &Given, is_read_only: bool) -> Vec<ServerRow> {
         let repair = |row: ServerRow| {
             if row.server() == node { self.restored_row(&row, &found.runtime, given) } else { row }
         };
-        let now: Vec<ServerRow> = self.in_force().into_iter().map(repair).collect();
-        let groups: Vec<&GaleraGroup> = found.groups_of(node).filter(|group| self.groups.contains(group)).collect();
-        let grouped = |row: &&ServerRow| groups.iter().any(|group| group.has(row.hostgroup));
-        // A server that has fallen ill meanwhile stays where the monitor has put it.
-        let healthy = |server: Server<'_>| {
-            self.runtime_rows_of(server).any(|row| {
-                row.status == "ONLINE" && self.group(row.hostgroup).is_some_and(|group| row.hostgroup != group.offline)
+        let mut image: Vec<ServerRow> = self.in_force().into_iter().map(repair).collect();
+        for group in found.groups_of(node).filter(|group| self.groups.contains(group)) {
+            let is_writer = |row: &ServerRow| row.hostgroup == group.writer && row.status == "ONLINE";
+            let was_writer = |server: Server<'_>| found.runtime_rows_of(server).any(is_writer);
+            let own_in = |image: &[ServerRow], hostgroup: u32| {
+                image.iter().find(|row| row.server() == node && row.hostgroup == hostgroup).cloned()
+            };
+            let heirs = image.iter().filter(|row| is_writer(row) && !was_writer(row.server()));
+            let heir = heirs.min_by_key(|row| row.rank()).filter(|_| was_writer(node)).cloned();
+            if let Some(own) = own_in(&image, group.offline).filter(|_| !is_read_only) {
+                let places = if heir.is_some() { found.places_as_backup(group, node) } else { found.places_in(group, node) };
+                found.place(&mut image, group, &own, places);
+            }
+            if let Some((heir, own)) = heir.zip(own_in(&image, group.backup)).filter(|(heir, own)| own.rank() > heir.rank()) {
+                found.place(&mut image, group, &own, found.places_in(group, node));
+                found.place(&mut image, group, &heir, found.places_as_backup(group, heir.server()));
+            }
+        }
+        image
+    }
+
+    /// Gives the server of `row` just these places in a Galera group. They get the attributes that they have in these tables,
+    /// unless somebody has changed the server's since.
+    fn place(&self, image: &mut Vec<ServerRow>, group: &GaleraGroup, row: &ServerRow, places: Vec<(u32, String)>) {
+        let server = row.server();
+        let (now, others): (Vec<_>, _) = image.drain(..).partition(|it| it.server() == server && group.has(it.hostgroup));
+        *image = others;
+        let is_edited = now.iter().any(|it| self.runtime_rows_of(server).all(|was| was.attributes() != it.attributes()));
+        for (hostgroup, status) in places {
+            let was = self.runtime_rows_of(server).find(|it| it.hostgroup == hostgroup).filter(|_| !is_edited);
+            let base = was.or_else(|| now.iter().find(|it| it.hostgroup == hostgroup)).unwrap_or(row);
+            image.push(ServerRow { hostgroup, status, ..base.clone() });
+        }
+    }
+
+    /// The host groups and states of a server in a Galera group.
+    fn places_in(&self, group: &GaleraGroup, server: Server<'_>) -> Vec<(u32, String)> {
+        let rows = self.runtime_rows_of(server).filter(|row| group.has(row.hostgroup));
+        rows.map(|row| (row.hostgroup, row.status.clone())).collect()
+    }
+
+    /// The same as a backup writer, which reads if the server does now.
+    fn places_as_backup(&self, group: &GaleraGroup, server: Server<'_>) -> Vec<(u32, String)> {
+        let mut places = self.places_in(group, server);
+        places.retain(|(hostgroup, _)| *hostgroup == group.reader);
+        places.extend([(group.writer, "SHUNNED".to_owned()), (group.backup, "ONLINE".to_owned())]);
+        places
+    }
+
+    /// Whether the node is a backup writer that the monitor will not promote, because the writers now come before it.
+    pub(super) fn stays_backup(&self, node: Server<'_>) -> bool {
+        self.runtime_rows_of(node).filter(|row| row.is_usable()).any(|own| {
+            self.group(own.hostgroup).filter(|group| own.hostgroup == group.backup).is_some_and(|group| {
+                let writers = self.runtime.iter().filter(|row| row.hostgroup == group.writer && row.is_usable());
+                writers.filter(|writer| writer.rank() > own.rank()).count() >= group.max_writers
             })
-        };
-        let as_found = |server: Server<'_>| {
-            found.runtime_rows_of(server).any(|row| grouped(&row))
-                && now.iter().any(|row| grouped(&row) && row.server() == server)
-                && (server == node || healthy(server))
-        };
-        // The place is the one that was found, and the rest what somebody may have changed since.
-        let placed = found.live_rows().filter(|row| grouped(row) && as_found(row.server())).map(|was| {
-            let own = || now.iter().filter(|row| grouped(row) && row.server() == was.server());
-            let edited =
-                own().find(|row| !found.runtime_rows_of(row.server()).any(|was| was.attributes() == row.attributes()));
-            let base = own().find(|row| row.key() == was.key()).filter(|_| edited.is_some()).or(edited).unwrap_or(was);
-            ServerRow { hostgroup: was.hostgroup, status: was.status.clone(), ..base.clone() }
-        });
-        now.iter().filter(|row| !grouped(row) || !as_found(row.server())).cloned().chain(placed).collect()
+        })
+    }
+
+    /// The tables as the monitors will lay them out once `standby` has given up its `read_only`, to write in the place of `node`.
+    pub(super) fn with_writable_standby(&self, node: Server<'_>, standby: Server<'_>) -> Result<Self, String> {
+        let mut runtime = self.runtime.clone();
+        let Some(reader) = self.runtime_rows_of(standby).find(|row| row.is_usable()) else { return Ok(self.clone()) };
+        for own in self.runtime_rows_of(node).filter(|row| row.is_usable()) {
+            let hostgroup = match self.group(own.hostgroup) {
+                Some(group) if own.hostgroup == group.writer => group.backup,
+                None if self.moved.contains(&own.hostgroup) => own.hostgroup,
+                _ => continue,
+            };
+            runtime.push(ServerRow { hostgroup, ..reader.clone() });
+        }
+        // Unless writers read too, the standby leaves the readers.
+        for group in self.groups_of(node) {
+            let reads = |server: Server<'_>| self.runtime_rows_of(server).any(|row| row.hostgroup == group.reader);
+            let is_other =
+                |row: &ServerRow| row.hostgroup == group.reader && row.server() != standby && row.is_usable();
+            if reads(standby) && !reads(node) && !self.runtime.iter().any(is_other) {
+                return Err(format!(
+                    "{}:{} would have to take the writes, and is the last reader of host group {}.",
+                    standby.0, standby.1, group.reader
+                ));
+            }
+        }
+        Ok(Self { runtime, ..self.clone() })
     }
 
     /// Whether nothing of a drain is in force for `node`.
@@ -372,7 +437,7 @@ fn promote_backup_writer(
     let heir = image
         .iter()
         .filter(|row| row.hostgroup == group.backup && row.server() != node && row.is_usable())
-        .max_by_key(|row| (row.weight, row.host.clone(), row.port))
+        .max_by_key(|row| row.rank())
         .cloned()
         .ok_or_else(|| {
             format!(
@@ -495,7 +560,7 @@ mod tests {
         let now = Tables { memory, runtime, ..found.clone() };
         let given = Given::new();
         assert!(!now.is_back(&found, NODE3, &given) && now.runtime_rows_of(NODE3).all(ServerRow::blocks_new_sessions));
-        assert_eq!(sorted(now.runtime_for_return(&found, NODE3, &given)), sorted(rows(ONE_WRITER)));
+        assert_eq!(sorted(now.runtime_for_return(&found, NODE3, &given, false)), sorted(rows(ONE_WRITER)));
         assert_eq!(now.memory_for_return(&found, NODE3, &given), found.memory);
     }
 
@@ -505,9 +570,55 @@ mod tests {
         let ill = "10,2,ONLINE,200,200 10,3,SHUNNED,0,0 9999,1,ONLINE,100,200 20,3,ONLINE,0,0";
         let now = galera(ill, ill);
         assert_eq!(
-            sorted(now.runtime_for_return(&found, NODE3, &Given::new())),
+            sorted(now.runtime_for_return(&found, NODE3, &Given::new(), false)),
             sorted(rows("9999,1,ONLINE,100,200 10,2,SHUNNED,200,200 20,2,ONLINE,200,200 10,3,ONLINE,300,200"))
         );
+    }
+
+    #[test]
+    fn a_return_undoes_no_failover() {
+        for (node, now, expected) in [
+            // n3 has got `read_only` during the turn of n2.
+            (NODE2, "10,1,ONLINE,100,200 10,2,SHUNNED,0,0 20,2,ONLINE,0,0 30,3,ONLINE,300,200", ",0,0/,200,200"),
+            // n3 has got it during its own turn.
+            (NODE3, "10,1,SHUNNED,100,200 10,2,ONLINE,200,200 20,1,ONLINE,100,200 30,3,ONLINE,0,0", ",0,0/,300,200"),
+            // n1 has got the highest weight during the turn of n3.
+            (
+                NODE3,
+                "10,1,ONLINE,900,200 10,2,SHUNNED,200,200 10,3,SHUNNED,0,0 20,2,ONLINE,200,200 20,3,ONLINE,0,0",
+                ",0,0/,300,200",
+            ),
+        ] {
+            let (drained, back) = expected.split_once('/').unwrap();
+            let image = galera(MEMORY, now).runtime_for_return(&galera(MEMORY, ONE_WRITER), node, &Given::new(), false);
+            assert_eq!(sorted(image), sorted(rows(&now.replace(drained, back))), "{now}");
+        }
+    }
+
+    #[test]
+    fn a_desynced_writer_takes_its_place_back_unless_it_has_read_only() {
+        let offline = "10,1,SHUNNED,100,200 10,2,ONLINE,200,200 20,1,ONLINE,100,200 9999,3,ONLINE,0,0";
+        for (is_read_only, expected) in [(false, ONE_WRITER), (true, &offline.replace(",0,0", ",300,200"))] {
+            let found = galera(MEMORY, ONE_WRITER);
+            let image = galera(MEMORY, offline).runtime_for_return(&found, NODE3, &Given::new(), is_read_only);
+            assert_eq!(sorted(image), sorted(rows(expected)));
+        }
+    }
+
+    #[test]
+    fn a_backup_stays_one_behind_a_heavier_writer() {
+        let back = "10,2,ONLINE,200,200 10,3,SHUNNED,300,200 20,3,ONLINE,300,200";
+        assert!(!galera(MEMORY, back).stays_backup(NODE3));
+        assert!(galera(MEMORY, &back.replace("2,ONLINE,200", "2,ONLINE,900")).stays_backup(NODE3));
+    }
+
+    #[test]
+    fn a_standby_with_read_only_can_take_over_unless_it_is_the_last_reader() {
+        let two_readers = galera(MEMORY, "10,3,ONLINE,300,200 30,1,ONLINE,100,200 30,2,ONLINE,200,200");
+        assert!(two_readers.runtime_for_drain(NODE3, |_| true).is_err());
+        assert!(two_readers.with_writable_standby(NODE3, NODE2).unwrap().runtime_for_drain(NODE3, |_| true).is_ok());
+        let one_reader = galera(MEMORY, "10,3,ONLINE,300,200 30,2,ONLINE,200,200");
+        assert!(one_reader.with_writable_standby(NODE3, NODE2).unwrap_err().contains("last reader"));
     }
 
     #[test]

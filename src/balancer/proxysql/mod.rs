@@ -2,9 +2,10 @@
 //!
 //! Its configuration has three floors: disk, memory (what an administrator edits) and runtime (what is in force). A LOAD
 //! publishes the whole memory table, so for that moment the table holds what is in force, and afterwards what its
-//! administrator left there. Nothing is ever written to disk. `layout.rs` decides what to write.
+//! administrator left there. `layout.rs` decides what to write, and `disk.rs` takes out a drain that somebody has saved.
 
 mod admin;
+mod disk;
 mod layout;
 mod servers;
 
@@ -78,6 +79,9 @@ pub struct BeforeDrain {
     tables: Tables,
     /// `ProxySQL_Uptime` in seconds: a lower one later means a restart.
     uptime: u64,
+    /// The server's rows on disk. Formats up to 8 do not have them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    disk: Vec<ServerRow>,
 }
 
 impl BeforeDrain {
@@ -178,7 +182,7 @@ impl ProxySql {
 
     /// Changes the memory table as `from` becomes `to`, and reads it back. What people change at the same moment stays.
     async fn write(&self, admin: &mut Admin, from: &[ServerRow], to: &[ServerRow]) -> Result<Vec<ServerRow>, Error> {
-        for sql in change_statements(from, to) {
+        for sql in change_statements("mysql_servers", from, to) {
             admin.change(&sql).await?;
         }
         let now = self.server_rows(admin, "mysql_servers").await?;
@@ -224,6 +228,9 @@ impl ProxySql {
             },
             Err(error) if error.trouble == Trouble::NotObeyed
         );
+        if result.is_ok() && matches!(change, Direction::Return) {
+            self.take_drain_off_disk(&mut admin, found).await;
+        }
         admin.close().await;
         result
     }
@@ -306,7 +313,7 @@ impl ProxySql {
             nodes,
             monitors,
             last: Vec::new(),
-            notes: Vec::new(),
+            notes: self.describe_drains_on_disk(admin, &tables).await,
         })
     }
 
@@ -332,14 +339,20 @@ impl ProxySql {
         Ok(view)
     }
 
-    async fn capture_before_drain(&self, node: &str) -> Result<BeforeDrain, Error> {
+    async fn capture_before_drain(&self, node: &str, standby: Option<&str>) -> Result<BeforeDrain, Error> {
         let (host, port) = self.server(node)?;
         let mut admin = self.connect().await?;
         let tables = self.tables(&mut admin).await?;
-        self.checked_runtime_for_drain(&mut admin, &tables, (host, port)).await?;
+        let expected = match standby {
+            Some(standby) => tables.with_writable_standby((host, port), self.server(standby)?),
+            None => Ok(tables.clone()),
+        };
+        let expected = expected.map_err(|why| self.error(Trouble::Refused, why))?;
+        self.checked_runtime_for_drain(&mut admin, &expected, (host, port)).await?;
         let uptime = self.uptime(&mut admin).await?;
+        let disk = self.rows_on_disk(&mut admin, (host, port)).await;
         admin.close().await;
-        Ok(BeforeDrain { host: host.to_owned(), port, tables, uptime })
+        Ok(BeforeDrain { host: host.to_owned(), port, tables, uptime, disk })
     }
 
     /// What a LOAD has to publish to drain the server, when nothing speaks against it.
@@ -405,7 +418,7 @@ impl ProxySql {
         let uptime = self.uptime(&mut admin).await?;
         let pool = self.pool(&mut admin).await?;
         let used: u64 = pool.iter().filter(|row| row.server() == found.server()).map(|row| row.used).sum();
-        let mut notes = Vec::new();
+        let (mut notes, mut shown) = (Vec::new(), 0);
         if uptime < found.uptime {
             notes.push("It has been restarted since the drain began and has read its configuration from disk.".into());
         }
@@ -413,6 +426,7 @@ impl ProxySql {
             let mut users: BTreeMap<String, usize> = BTreeMap::new();
             for session in sessions_attached_to(&mut admin, found.server()).await? {
                 *users.entry(session.user).or_default() += 1;
+                shown += 1;
             }
             let users: Vec<String> = users.into_iter().map(|(user, n)| format!("{user} ({n})")).collect();
             if !users.is_empty() {
@@ -426,6 +440,8 @@ impl ProxySql {
         Ok(Watch {
             holds: self.is_drain_in_force(&tables, found.server()),
             sessions: Some(used),
+            // The process list shows a session only with the server of its latest statement.
+            keeps_idle_connections: used > shown,
             notes,
             ..Watch::default()
         })
@@ -462,7 +478,7 @@ impl ProxySql {
             return self.write(admin, &now.memory, &end).await.map(drop);
         }
         self.refuse_unloaded_edits(admin).await?;
-        let image = now.runtime_for_return(was, server, &given);
+        let image = now.runtime_for_return(was, server, &given, is_read_only(admin, server).await);
         let back = self.publish(admin, &now, &image, &end).await?;
         if !back.is_back(was, server, &given) {
             let rows = described(back.runtime_rows_of(server));
@@ -481,13 +497,23 @@ impl ProxySql {
         let best = |tables: &Tables| tables.runtime_rows_of(found.server()).map(|row| tables.standing(row)).min();
         let (was, is) = (best(&found.tables), best(&now));
         let enough = match was {
-            Some(Standing::Serving) => is == Some(Standing::Serving),
+            Some(Standing::Serving) => is == Some(Standing::Serving) || now.stays_backup(found.server()),
             Some(Standing::Backup) => is.is_some_and(Standing::is_usable),
             _ => true,
         };
         Ok((!enough)
             .then(|| format!("{}:{} is {}", found.host, found.port, described(now.runtime_rows_of(found.server())))))
     }
+}
+
+/// Whether the Galera monitor saw `read_only` at its last check of a server.
+async fn is_read_only(admin: &mut Admin, (host, port): Server<'_>) -> bool {
+    let sql = format!(
+        "SELECT read_only FROM monitor.mysql_server_galera_log WHERE hostname={} AND port={port} AND error IS NULL ORDER BY \
+         time_start_us DESC LIMIT 1",
+        quote(host)
+    );
+    admin.value(&sql).await.is_ok_and(|value| value.as_deref() == Some("YES"))
 }
 
 /// The sessions that hold a connection to a server. One that is not pinned gives it back after each transaction.
@@ -648,7 +674,11 @@ impl Balancer for ProxySql {
     }
 
     fn remember<'a>(&'a self, node: &'a str) -> Pending<'a, SavedState> {
-        Box::pin(async move { Ok(SavedState::Proxysql(self.capture_before_drain(node).await?)) })
+        self.remember_with_standby(node, None)
+    }
+
+    fn remember_with_standby<'a>(&'a self, node: &'a str, standby: Option<&'a str>) -> Pending<'a, SavedState> {
+        Box::pin(async move { Ok(SavedState::Proxysql(self.capture_before_drain(node, standby).await?)) })
     }
 
     fn drain<'a>(&'a self, _node: &'a str, saved: &'a SavedState) -> Pending<'a, ()> {

@@ -46,6 +46,11 @@ impl ServerRow {
         (self.hostgroup, &self.host, self.port)
     }
 
+    /// Of the servers that may write, a Galera monitor takes those with the highest rank.
+    pub(super) fn rank(&self) -> (u64, &str, u16) {
+        (self.weight, &self.host, self.port)
+    }
+
     /// What does not depend on the host group or on what a monitor does with the row.
     pub(super) fn attributes(&self) -> (u64, u64, &BTreeMap<String, Option<String>>) {
         (self.weight, self.max_connections, &self.other)
@@ -121,9 +126,9 @@ pub(super) fn row_with_same_key<'a>(rows: &'a [ServerRow], row: &ServerRow) -> O
     rows.iter().find(|other| other.key() == row.key())
 }
 
-/// The statements that turn `from` into `to` in the memory table, one row each: first what is changed, then what is
+/// The statements that turn `from` into `to` in a table, one row each: first what is changed, then what is
 /// new, at last what goes, so that no server is missing in between.
-pub(super) fn change_statements(from: &[ServerRow], to: &[ServerRow]) -> Vec<String> {
+pub(super) fn change_statements(table: &str, from: &[ServerRow], to: &[ServerRow]) -> Vec<String> {
     let mut sql = Vec::new();
     for new in to {
         if let Some(old) = row_with_same_key(from, new) {
@@ -135,16 +140,16 @@ pub(super) fn change_statements(from: &[ServerRow], to: &[ServerRow]) -> Vec<Str
                 .map(|(name, value)| format!("{name}={value}"))
                 .collect();
             if !set.is_empty() {
-                sql.push(format!("UPDATE mysql_servers SET {} WHERE {}", set.join(","), new.condition()));
+                sql.push(format!("UPDATE {table} SET {} WHERE {}", set.join(","), new.condition()));
             }
         }
     }
     for new in to.iter().filter(|new| row_with_same_key(from, new).is_none()) {
         let (names, values): (Vec<&str>, Vec<String>) = new.columns().into_iter().unzip();
-        sql.push(format!("INSERT INTO mysql_servers ({}) VALUES ({})", names.join(","), values.join(",")));
+        sql.push(format!("INSERT INTO {table} ({}) VALUES ({})", names.join(","), values.join(",")));
     }
     for old in from.iter().filter(|old| row_with_same_key(to, old).is_none()) {
-        sql.push(format!("DELETE FROM mysql_servers WHERE {}", old.condition()));
+        sql.push(format!("DELETE FROM {table} WHERE {}", old.condition()));
     }
     sql
 }
@@ -186,7 +191,7 @@ pub(super) mod tests {
         let from = rows("10,1,ONLINE,1,1 10,2,ONLINE,1,1 20,2,ONLINE,1,1");
         let to = rows("10,1,ONLINE,1,1 10,2,SHUNNED,0,1 20,1,ONLINE,1,1");
         assert_eq!(
-            change_statements(&from, &to),
+            change_statements("mysql_servers", &from, &to),
             [
                 "UPDATE mysql_servers SET status='SHUNNED',weight=0 WHERE hostgroup_id=10 AND hostname='127.0.0.1' AND port=46062",
                 "INSERT INTO mysql_servers (comment,hostgroup_id,hostname,max_connections,port,status,weight) VALUES \
@@ -194,7 +199,7 @@ pub(super) mod tests {
                 "DELETE FROM mysql_servers WHERE hostgroup_id=20 AND hostname='127.0.0.1' AND port=46062",
             ]
         );
-        assert_eq!(change_statements(&from, &from), Vec::<String>::new());
+        assert_eq!(change_statements("mysql_servers", &from, &from), Vec::<String>::new());
     }
 
     #[test]

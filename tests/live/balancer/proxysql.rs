@@ -11,6 +11,7 @@ use galera_schema::sandbox::{Options, Sandbox, Scoped};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, OptsBuilder};
 
+use crate::folders::assert_says;
 use crate::real_proxysql::ProxySql;
 use crate::servers::balancer;
 use crate::support::{Need, Ran, Test, program, schema_with, until};
@@ -26,6 +27,8 @@ pub fn tests() -> Vec<Test> {
         test!(Search, proxysql_with_a_peer),
         test!(Search, proxysql_that_restarts),
         test!(Search, proxysql_with_pinned_sessions),
+        test!(Search, proxysql_with_read_only_readers),
+        test!(Search, proxysql_with_a_dba_at_work),
         test!(Search, proxysql_knows_a_node_that_is_away),
     ];
     tests.map(|test| test.needs(Need { what: "ProxySQL", is_met: || balancer("ProxySQL").is_some() })).into()
@@ -342,6 +345,60 @@ async fn proxysql_with_pinned_sessions() -> Outcome {
     // The rule must not take a session away from its user variables.
     let Ran { stdout, stderr, .. } = beside("SELECT @@sql_mode INTO @saved", "auto").await.expect_code(0);
     assert!(format!("{stdout}{stderr}").contains("so the table is copied"), "{stdout}{stderr}");
+    Ok(())
+}
+
+async fn proxysql_with_read_only_readers() -> Outcome {
+    let (sandbox, proxies, config) = cluster(1).await;
+    let read_only = async |node: usize| sandbox.nodes()[node].execute("SET GLOBAL read_only = ON").await;
+    PLAIN.apply(&proxies, &sandbox).await;
+    let workload = load(&sandbox, &proxies[0], DATABASE).await;
+    read_only(0).await?;
+    ONE_WRITER[0].apply(&proxies, &sandbox).await;
+    let refused = ended(roll(&config).spawn().unwrap()).await.expect_code(3);
+    assert_says(&refused, &["A roll would stop at node n1", "last server of host group 30"]);
+
+    read_only(1).await?;
+    for layout in [&ONE_WRITER[0], &REPLICATION] {
+        layout.apply(&proxies, &sandbox).await;
+        let is_laid_out = |row: &String| !row.starts_with("9999,");
+        until("no node is offline", async || proxies[0].servers().await["runtime_mysql_servers"].iter().all(is_laid_out)).await;
+        let (before, from) = (proxies[0].servers().await, workload.now());
+        ended(roll(&config).args(["--accept", "read-only-lifted"]).spawn().unwrap()).await.expect_code(0);
+        settled(&proxies[0], &before, layout.name).await;
+        assert_eq!(failed(&workload, from), [], "{}", layout.name);
+    }
+    Ok(())
+}
+
+/// During the turn of n1, a DBA moves the writer from n3 to n2, and saves the servers to disk.
+async fn proxysql_with_a_dba_at_work() -> Outcome {
+    let (sandbox, proxies, config) = cluster(1).await;
+    let (nodes, proxy) = (sandbox.nodes(), &proxies[0]);
+    nodes[0]
+        .execute(&format!("CREATE DATABASE {DATABASE}; CREATE TABLE {DATABASE}.orders (id INT PRIMARY KEY)"))
+        .await?;
+    ONE_WRITER[1].apply(&proxies, &sandbox).await;
+    let before = proxy.servers().await;
+    let has_row = async |group: u16, node: usize, rest: &str| {
+        let row = format!("{group},127.0.0.1,{},0,{rest}", nodes[node].port());
+        proxy.servers().await["runtime_mysql_servers"].iter().any(|it| it.starts_with(&row))
+    };
+    let child = roll(&config).spawn().unwrap();
+    until("n1 is drained", async || has_row(20, 0, "ONLINE,0,").await).await;
+    let opts = OptsBuilder::from_opts(sandbox.app_opts()?).tcp_port(nodes[0].port()).prefer_socket(Some(false));
+    let mut straggler = Conn::new(opts).await.unwrap();
+    straggler.query_drop(format!("BEGIN; SELECT * FROM {DATABASE}.orders")).await.unwrap();
+    nodes[2].execute("SET GLOBAL read_only = ON").await?;
+    until("n2 writes", async || has_row(10, 1, "ONLINE").await).await;
+    proxy.run_all(&["SAVE MYSQL SERVERS TO DISK".into()]).await;
+    straggler.disconnect().await.unwrap();
+    let run = tokio::spawn(ended(child));
+    while !run.is_finished() {
+        assert!(!has_row(10, 2, "ONLINE").await, "the read-only n3 is the writer again");
+    }
+    run.await.unwrap().expect_code(0);
+    assert_eq!(proxy.servers().await["disk.mysql_servers"], before["disk.mysql_servers"]);
     Ok(())
 }
 
