@@ -24,6 +24,7 @@ mod rows;
 mod session;
 mod snapshot;
 mod sql_log;
+pub(crate) mod sql_threads;
 mod track;
 mod writers;
 

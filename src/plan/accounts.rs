@@ -52,9 +52,16 @@ const CHANGE_PRIVILEGES: &[&str] = &[
     "UPDATE",
 ];
 
-/// The privileges that SUPER no longer includes from 11.0 on. Their names exist since 10.5.2.
-const FORMER_SUPER_PRIVILEGES: &[&str] =
-    &["BINLOG ADMIN", "BINLOG REPLAY", "CONNECTION ADMIN", "READ_ONLY ADMIN", "REPLICATION SLAVE ADMIN", "SET USER"];
+/// The privileges that SUPER no longer includes from 11.0 on. Their names exist since 10.5.9.
+const FORMER_SUPER_PRIVILEGES: &[&str] = &[
+    "BINLOG ADMIN",
+    "BINLOG REPLAY",
+    "CONNECTION ADMIN",
+    "READ_ONLY ADMIN",
+    "REPLICATION SLAVE ADMIN",
+    "SET USER",
+    "SLAVE MONITOR",
+];
 
 impl AccountKind {
     /// The user that `schema init` proposes.

@@ -501,6 +501,11 @@ impl Plan {
         writer.or(self.nodes.first()).map(String::as_str)
     }
 
+    /// The standby that gives up its `read_only` and takes the writes during this node's turn.
+    pub(crate) fn read_only_standby_of(&self, node: &str) -> Option<&str> {
+        self.writer.as_ref().filter(|writer| writer.node == node)?.read_only_standby.as_deref()
+    }
+
     /// Stores the files' summaries, and counts the statements that belong to the other direction.
     pub(crate) fn store_summaries(&mut self, files: Vec<FileSummary>) {
         self.left_out = files.iter().map(|file| file.other_way).sum();

@@ -55,6 +55,8 @@ pub struct Status {
     pub stopped_purge: Vec<String>,
     /// The nodes that `--gone-node` has taken out of the balancers.
     pub kept_out: Vec<String>,
+    /// What a run has switched off on the servers, and not on again.
+    pub left_off: Vec<String>,
     /// When all that was seen.
     pub at: Timestamp,
 }
@@ -118,6 +120,7 @@ impl Status {
                 admit_command(name)
             ));
         }
+        found.extend_from_slice(&self.left_off);
         self.add_node_differences(&mut found);
         for balancer in &self.balancers {
             self.add_balancer_mismatches(balancer, &mut found);

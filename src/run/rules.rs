@@ -90,6 +90,12 @@ pub(crate) enum Preparation {
     PurgePause,
     /// Creates that table only in a run with DDL on each node, where the action's triggers may need an eviction.
     EvictionPause,
+    /// Stops the SQL threads of the node whose turn it is.
+    StopReplication,
+    /// Lists the cluster's tables and views, if a roll is about to start.
+    ListObjects,
+    /// Compares those that have come since, once all nodes have the same schema again.
+    CompareNew,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -128,22 +134,22 @@ impl Action {
             Rules { name, intent, on_signal, on_failure, repeats, is_clean_up, before, after }
         };
         match self {
-            Self::Survey            => row("survey",       Unrecorded, Dropped,  GiveUp,   Freely,  WORK,     &[FinishDrop], &[]),
+            Self::Survey            => row("survey",       Unrecorded, Dropped,  GiveUp,   Freely,  WORK,     &[FinishDrop, CompareNew], &[]),
             Self::Pause { .. }      => row("pause",        Unrecorded, Dropped,  GiveUp,   Freely,  WORK,     &[], &[]),
-            Self::Checkpoint(_)     => row("checkpoint",   Unrecorded, Dropped,  GiveUp,   Freely,  WORK,     &[SafeTriggers], &[]),
+            Self::Checkpoint(_)     => row("checkpoint",   Unrecorded, Dropped,  Resurvey, Freely,  WORK,     &[SafeTriggers], &[]),
 
             Self::Clear             => row("clear",        Unrecorded, Dropped,  Stop,     Retried, WORK,     &[SafeTriggers, EndKept, BeginPass, PurgePause], &[]),
             Self::Toi { .. }        => row("toi",          Required,   Withheld, Undo,     Counted, WORK,     &[PurgePause], &[Reload, RecordAnswer]),
             Self::SendBatch { .. }  => row("batch",        Required,   Withheld, GiveUp,   Counted, WORK,     &[PurgePause], &[Reload]),
             Self::CountBatch { .. } => row("count_batch",  Unrecorded, Finishes, GiveUp,   Freely,  WORK,     &[], &[Reload]),
 
-            Self::Preflight { .. }  => row("vet",          Unrecorded, Dropped,  Stop,     Retried, WORK,     &[SafeTriggers, EndKept, BeginPass], &[]),
+            Self::Preflight { .. }  => row("vet",          Unrecorded, Dropped,  Stop,     Retried, WORK,     &[SafeTriggers, EndKept, BeginPass, ListObjects], &[]),
             Self::Drain { .. }      => row("drain",        Required,   Recalled, Stop,     Counted, WORK,     &[], &[]),
-            Self::Desync { .. }     => row("desync",       Required,   Finishes, Resurvey, Counted, WORK,     &[], &[]),
+            Self::Desync { .. }     => row("desync",       Required,   Finishes, Resurvey, Counted, WORK,     &[StopReplication], &[]),
             Self::Begin { .. }      => row("begin",        Required,   Asked,    Undo,     Counted, WORK,     &[FreshGraph], &[]),
             Self::Release { .. }    => row("release",      Attempted,  Killed,   Undo,     Counted, WORK,     &[], &[]),
             Self::Kill { .. }       => row("kill",         Attempted,  Finishes, GiveUp,   Freely,  WORK,     &[], &[]),
-            Self::Compare { .. }    => row("compare",      Unrecorded, Finishes, GiveUp,   Counted, WORK,     &[], &[]),
+            Self::Compare { .. }    => row("compare",      Unrecorded, Finishes, GiveUp,   Counted, WORK,     &[CompareNew], &[]),
             Self::CatchUp { .. }    => row("catch_up",     Attempted,  Finishes, GiveUp,   Counted, WORK,     &[], &[Reload]),
             Self::Admit { .. }      => row("admit",        Attempted,  Finishes, GiveUp,   Counted, WORK,     &[], &[]),
             Self::HandBack { .. }   => row("hand_back",    Attempted,  Finishes, Resurvey, Counted, WORK,     &[], &[]),
@@ -201,7 +207,7 @@ mod tests {
 
         let on_failure = |wanted| those(|it| it.on_failure == wanted);
         assert_eq!(on_failure(OnFailure::Stop), "clear drain guard open_window vet");
-        assert_eq!(on_failure(OnFailure::Resurvey), "change_rows copy desync hand_back swap");
+        assert_eq!(on_failure(OnFailure::Resurvey), "change_rows checkpoint copy desync hand_back swap");
         assert_eq!(on_failure(OnFailure::Undo), "begin release toi");
 
         assert_eq!(those(|it| it.repeats == Repeats::Freely), "checkpoint count_batch kill pause survey");

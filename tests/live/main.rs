@@ -30,6 +30,7 @@ mod as_shipped;
 mod as_written;
 mod balancer;
 mod batches;
+mod beside;
 mod busy;
 mod cached_statements;
 mod calibrate;
@@ -177,6 +178,7 @@ fn areas() -> Vec<Test> {
         releases::tests(),
         report::tests(),
         restores::tests(),
+        beside::tests(),
         resume::tests(),
         row_locks::tests(),
         chunks::tests(),

@@ -63,11 +63,11 @@ async fn is_off_during_ddl_and_comes_back() -> Outcome {
     nodes[1].execute("CALL shop.book()").await?;
     all_caught_up(&sandbox).await;
 
-    // A node without calls is left alone, and the former sizes outlive a killed run.
+    // The third node has had no CALL, which says nothing of functions. The former sizes outlive a killed run.
     let config = quick_config(&sandbox);
     let mut run = Running::in_step(config.path(), &["apply", "--yes", "-e", "ALTER TABLE shop.t ADD a INT"]);
     assert!(run.until("toi_finished", 1));
-    assert_eq!(sizes(&sandbox).await, ["0", "0", "256"]);
+    assert_eq!(sizes(&sandbox).await, ["0", "0", "0"]);
     run.signal(Signal::SIGKILL);
     run.end();
     let loads = "SELECT variable_value FROM information_schema.session_status WHERE variable_name = 'HANDLER_READ_KEY'";

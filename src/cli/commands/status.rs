@@ -14,6 +14,7 @@ use crate::cluster::facts::{Tables, observe_all, observe_all_within, purge, tabl
 use crate::config::{ConnectionArgs, Settings};
 use crate::engine::commands::definers::definers;
 use crate::engine::commands::keep_dropped::kept;
+use crate::engine::commands::left_off::left_off;
 use crate::engine::commands::{keep_old, run_objects};
 use crate::engine::runtime::away::kept_out::KeptOut;
 use crate::engine::runtime::hang::find_hang;
@@ -161,6 +162,7 @@ async fn status_without_tables(
         known_problems: known_problems(&nodes),
         stopped_purge: Vec::new(),
         kept_out: Vec::new(),
+        left_off: Vec::new(),
         nodes,
         balancers,
         run,
@@ -195,6 +197,7 @@ async fn full_status(connector: &Connector, settings: &Settings, fleet: &Fleet) 
         true => Box::pin(KeptOut::new(connector, settings).names()).await.unwrap_or_default(),
         false => Vec::new(),
     };
+    let is_running = matches!(&run, Ok(Some(run)) if run.lease_held);
     let may_have_triggers = !revertible_swaps.is_empty() || matches!(run, Ok(Some(_)));
     Status {
         hang: None,
@@ -202,6 +205,7 @@ async fn full_status(connector: &Connector, settings: &Settings, fleet: &Fleet) 
         known_problems: known_problems(&nodes),
         stopped_purge: nodes_with_stopped_purge(connector, &nodes).await,
         kept_out,
+        left_off: if is_running { Vec::new() } else { Box::pin(left_off(connector, settings)).await },
         nodes,
         balancers,
         run,

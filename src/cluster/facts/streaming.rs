@@ -68,6 +68,15 @@ pub(crate) async fn read_log(observer: &mut Session) -> Result<Log, ClusterError
     }
 }
 
+/// A text that changes when the log is written. The time has only whole seconds, and InnoDB resets the counter now and then, so
+/// neither would do alone.
+pub(crate) async fn log_mark(observer: &mut Session) -> Result<String, ClusterError> {
+    const SQL: &str = "SELECT CONCAT_WS(' ', (SELECT UNIX_TIMESTAMP(update_time) FROM information_schema.tables \
+        WHERE table_schema = 'mysql' AND table_name = 'wsrep_streaming_log'), (SELECT CONCAT(modified_counter, ' ', num_rows) \
+        FROM information_schema.innodb_sys_tablestats WHERE name = 'mysql/wsrep_streaming_log'))";
+    Ok(observer.query(SQL).await?.scalar()?.unwrap_or_default())
+}
+
 /// Whether clients are streaming now. It takes up to [`FRESH_WRITE_WINDOW`] where the log has just been written.
 ///
 /// Under `migrate`, the barrier of one statement hides the log from the plan of the next. A recent look then still holds, as it

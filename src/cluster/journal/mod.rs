@@ -178,6 +178,14 @@ pub struct Journal {
     heard: watch::Sender<Heard>,
 }
 
+/// A statement that gives its transaction an InnoDB id, and locks no row. `home` is the journal's database.
+///
+/// A transaction has no id until its first write or FOR UPDATE. An applier can miss one that holds a shared lock without an id,
+/// and then waits for `innodb_lock_wait_timeout` (seen on 10.11.19).
+pub(crate) fn take_transaction_id(home: &str) -> String {
+    format!("DO (SELECT 1 FROM {}.lease WHERE name = '' FOR UPDATE)", quote_name(home))
+}
+
 impl Journal {
     /// Remembers where the journal is. Nothing is sent.
     pub fn new(connector: Connector, database: &str) -> Self {

@@ -12,7 +12,7 @@ use super::question::Terms;
 use super::record::Entry;
 use super::tool_session::{ToolSession, broken_session_failure};
 use super::{Migration, without_run};
-use crate::cluster::{Connector, Node, Session, catch_up, snapshot};
+use crate::cluster::{Connector, Node, Session, catch_up, snapshot, sql_threads};
 use crate::config::Settings;
 use crate::ddl::ast::Kind;
 use crate::endpoint::{Change, Endpoint, Reply};
@@ -144,7 +144,11 @@ pub(super) fn plan_of_shortcut(
 }
 
 async fn all_nodes_are_clear(connector: &Connector, objects: &Objects) -> bool {
-    let answers = connector.observe_all(async |session| is_clear(session, objects, true).await).await;
+    // Only a run stops replication into the cluster around its DDL.
+    let look = async |session: &mut Session| {
+        Ok(is_clear(session, objects, true).await? && sql_threads::count(session).await? == 0)
+    };
+    let answers = connector.observe_all(look).await;
     answers.into_iter().all(|is_clear| is_clear.unwrap_or(false))
 }
 

@@ -9,6 +9,7 @@
 
 pub(crate) mod absent;
 mod basis;
+mod client_traps;
 mod cluster_state;
 mod connections;
 mod files;
@@ -356,9 +357,13 @@ fn decide<'a>(
                 continue;
             }
             if plan.rolls() && staying.is_none() {
-                staying = planning.staying_clients(&plan, &findings).await;
-                if staying.as_ref().is_some_and(|finding| finding.verdict == Verdict::Failed) {
-                    (obstacles.against_roll, can_drain) = (Some("Clients would not leave a drained node"), false);
+                staying = planning.obstacle_to_drains(&plan, &findings).await;
+                if let Some(finding) = staying.as_ref().filter(|finding| finding.verdict == Verdict::Failed) {
+                    let why = match finding.check == writer::DRAIN_CHECK {
+                        true => "A node cannot be drained",
+                        false => "Clients would not leave a drained node",
+                    };
+                    (obstacles.against_roll, can_drain) = (Some(why), false);
                     continue;
                 }
             }

@@ -11,8 +11,8 @@ use super::rehearse::{Rehearsed, rehearse};
 use super::stand_in::leave_checks_to_run;
 use super::tables::KnownTables;
 use super::{
-    Choices, Request, absent, basis, connections, guards, keep_dropped, preflight, recent_queries, row_checks,
-    row_count, syntax, tables, unreadable, unreplicated, virtual_index, writer,
+    Choices, Request, absent, basis, client_traps, connections, guards, keep_dropped, preflight, recent_queries,
+    row_checks, row_count, syntax, tables, unreadable, unreplicated, virtual_index, writer,
 };
 use crate::cluster::{ClusterError, Connector, Node, Session, quote_name};
 use crate::config::Settings;
@@ -437,6 +437,8 @@ impl<'a> Planning<'a> {
         findings.extend_from_slice(&tables.findings);
         findings.extend(tenants::differences(plan, &tables.definitions));
         findings.extend(writer::findings(connector, settings, plan, self.choices.aside).await);
+        findings.extend(Box::pin(client_traps::lost_insert_id(connector, settings, tables, plan)).await);
+        findings.extend(client_traps::stale_column_names(settings, tables));
         // A node that is not ready explains this error, and has a finding of its own.
         if let Err(error) = &self.revertible_swaps
             && findings.iter().all(|it| it.verdict < Verdict::Failed)
@@ -452,11 +454,15 @@ impl<'a> Planning<'a> {
         Ok(findings)
     }
 
-    /// The finding for clients that a drain would not move. Nobody is watched for long where the plan cannot run anyway.
-    pub(super) async fn staying_clients(&self, plan: &Plan, findings: &[Finding]) -> Option<Finding> {
+    /// The finding for a node that cannot be drained, or for clients that a drain would not move. Nobody is watched for long
+    /// where the plan cannot run anyway.
+    pub(super) async fn obstacle_to_drains(&self, plan: &Plan, findings: &[Finding]) -> Option<Finding> {
         let failed = Vec::from_iter(findings.iter().filter(|finding| finding.verdict >= Verdict::Failed));
         if !failed.is_empty() {
             return failed.into_iter().find(|finding| finding.check == BYPASS_CHECK).cloned();
+        }
+        if let Some(finding) = Box::pin(writer::undrainable_node(self.connector, self.settings, plan)).await {
+            return Some(finding);
         }
         let Choices { stage, carried, aside, .. } = self.choices;
         let to_run = stage == Stage::BeforeRun && carried.is_none() && plan.refused().next().is_none();

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 use super::platform;
-use crate::balancer::{Client, Fleet, Traffic, by_user_and_host};
+use crate::balancer::{Client, Fleet, Traffic, Trouble, by_user_and_host};
 use crate::cluster::{ClusterError, Connector, Node, Session};
 use crate::config::Settings;
 use crate::engine::runtime::away;
@@ -14,7 +14,7 @@ use crate::engine::runtime::process_list::ProcessList;
 use crate::engine::runtime::signals::Stop;
 use crate::engine::runtime::wait::Wait;
 use crate::join::join_all;
-use crate::plan::check::Finding;
+use crate::plan::check::{Finding, Verdict};
 use crate::plan::facts::NodeObservation;
 use crate::plan::{AfterDrainTimeout, Method, NO_BALANCER, Override, Plan, Writer, roll_order};
 
@@ -81,6 +81,32 @@ pub(super) async fn findings(
 pub(super) async fn monitors(connector: &Connector, settings: &Settings) -> Vec<String> {
     let Some(fleet) = fleet(connector, settings) else { return Vec::new() };
     timeout(BALANCER_TIMEOUT, fleet.monitors()).await.ok().and_then(Result::ok).unwrap_or_default()
+}
+
+/// The check that each balancer would let each node go.
+pub(super) const DRAIN_CHECK: &str = "drain";
+
+/// The finding for the first node whose drain a balancer would refuse. The run reports a balancer that does not answer.
+pub(super) async fn undrainable_node(connector: &Connector, settings: &Settings, plan: &Plan) -> Option<Finding> {
+    let fleet = fleet(connector, settings)?;
+    for node in &plan.nodes {
+        let trial = fleet.capture(node, plan.read_only_standby_of(node));
+        let Err(error) = timeout(BALANCER_TIMEOUT, trial).await.ok()? else { continue };
+        if error.trouble != Trouble::Refused {
+            return None;
+        }
+        let saw =
+            format!("A roll would stop at node {node}, because {} cannot drain it. {}", error.balancer, error.message);
+        let mut advice = error.hints.join(" ");
+        if advice.is_empty() {
+            advice.push_str("Give the balancer another server that can take these sessions.");
+        }
+        if plan.wanted == Override::Rsu {
+            advice.push_str(" `--method shadow-table` needs no drain.");
+        }
+        return Some(Finding { node: Some(node.clone()), ..Finding::new(DRAIN_CHECK, Verdict::Failed, saw, advice) });
+    }
+    None
 }
 
 /// The finding for clients that would not leave a drained node. A plan that is `to_run` watches them until they have

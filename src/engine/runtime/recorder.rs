@@ -19,7 +19,8 @@ use crate::report::Style;
 use crate::report::run::{Brief, Line};
 use crate::report::track::{Chunk, Meter, Note, Reading, RunProgress, Segment, note};
 use crate::run::Outcome;
-use crate::run::hang::Hang;
+use crate::run::hang::{Hang, STUCK_FOR};
+use crate::text::seconds;
 
 /// How often a run writes its status to the journal. The interval grows to `MAX_STATUS_INTERVAL` as the run gets longer.
 const MIN_STATUS_INTERVAL: Duration = Duration::from_secs(2);
@@ -62,6 +63,10 @@ struct Inner {
     /// The run of `migrate` that holds the lease. It has no events of its own.
     enclosing: Option<RunProgress>,
     hang: Option<Hang>,
+    /// When the present hang was first reported.
+    hangs_since: Option<Instant>,
+    /// The first node that was stuck since the last run ended, and for how long hangs have been seen in all.
+    stall: Option<(String, Duration)>,
 }
 
 /// Seconds since 1970.
@@ -130,6 +135,12 @@ impl Inner {
         if is_running { Some(&self.progress) } else { self.enclosing.as_ref() }
     }
 
+    fn count_hang_time(&mut self) {
+        if let (Some(since), Some((_, seen_for))) = (self.hangs_since.take(), &mut self.stall) {
+            *seen_for += since.elapsed();
+        }
+    }
+
     /// Notifies at once, also before the run has begun.
     fn notify_of_hang(&self, hang: &Hang) {
         let (progress, notify) = match (self.running(), &self.announced) {
@@ -191,8 +202,12 @@ impl Recorder {
         if inner.hang == hang {
             return None;
         }
+        inner.count_hang_time();
         if let Some(hang) = &hang {
             inner.notify_of_hang(hang);
+            inner.hangs_since = Some(Instant::now());
+            let first = hang.stuck.first().map(|stuck| stuck.text()).unwrap_or_default();
+            inner.stall.get_or_insert((first, Duration::ZERO));
         }
         inner.hang.clone_from(&hang);
         let event = hang.map_or(Event::HangEnded {}, Event::Hang);
@@ -203,6 +218,15 @@ impl Recorder {
         drop(inner);
         self.event(&event);
         Some(event)
+    }
+
+    /// A sentence for the last lines of a run that has seen a hang. A long run's report of it has scrolled away by then.
+    pub(crate) fn take_stall(&self) -> Option<String> {
+        let mut inner = self.inner();
+        inner.count_hang_time();
+        let (first, seen_for) = inner.stall.take()?;
+        let time = seconds((seen_for + STUCK_FOR).as_secs_f64());
+        Some(format!("During the run, the writes of the cluster were blocked for about {time}. It reported: {first}"))
     }
 
     /// Notes that a node is out of service at the run's end, so that the last notification asks for a person.

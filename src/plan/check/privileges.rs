@@ -19,8 +19,15 @@ pub(super) const CHECK: Check = Check {
 };
 
 /// Privileges that SUPER included before 11.0 (MDEV-29668). They have had their own names since 10.5.2 (`privilege.h`).
-const FORMER_SUPER_PRIVILEGES: &[&str] =
-    &["BINLOG ADMIN", "BINLOG REPLAY", "CONNECTION ADMIN", "FEDERATED ADMIN", "REPLICATION SLAVE ADMIN", "SET USER"];
+const FORMER_SUPER_PRIVILEGES: &[&str] = &[
+    "BINLOG ADMIN",
+    "BINLOG REPLAY",
+    "CONNECTION ADMIN",
+    "FEDERATED ADMIN",
+    "REPLICATION SLAVE ADMIN",
+    "SET USER",
+    "SLAVE MONITOR",
+];
 
 /// Lets an account write on a node with `read_only`. SUPER held it before 10.11.
 const READ_ONLY_ADMIN: &str = "READ_ONLY ADMIN";

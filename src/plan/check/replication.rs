@@ -1,8 +1,12 @@
 //! Checks the settings that act only on replicated statements. The rehearsal runs outside of replication, and misses them.
+//! Also checks that replication into the cluster can be stopped around DDL.
 
-use super::{Check, CheckInput, Inspect, Notes, STAGES_BEFORE_RUN, Verdict};
+use super::{Check, CheckInput, Inspect, Notes, STAGES_BEFORE_RUN, Verdict, has_privilege};
 use crate::plan::analyze::wsrep_mode::{ROW_FORMAT_ONLY, is_never_in_row_format};
-use crate::plan::{Method, PlannedStatement};
+use crate::plan::{Level, Method, PlannedStatement};
+
+/// The `--accept` code for DDL although the account cannot stop a node's SQL thread.
+pub(crate) const REPLICATION_STOPS: &str = "replication-stops";
 
 pub(super) const CHECK: Check = Check {
     name: "replication",
@@ -12,6 +16,7 @@ pub(super) const CHECK: Check = Check {
 };
 
 fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
+    inspect_sql_threads(input, notes);
     for (name, facts) in input.seen() {
         if facts.global("wsrep_on") == Some("OFF") {
             let saw = format!("The global wsrep_on is OFF on node {name}, so its writes reach no other node.");
@@ -39,5 +44,31 @@ fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
             format!("Statement {} needs RENAME TABLE, which {ROW_FORMAT_ONLY} in wsrep_mode forbids.", statement.index),
             "Take that flag out of wsrep_mode on all nodes. SET GLOBAL does that without a restart.",
         );
+    }
+}
+
+fn inspect_sql_threads(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
+    if !input.uses_toi() && !input.uses_rsu() {
+        return;
+    }
+    for (name, facts) in input.seen().filter(|(_, facts)| facts.follows) {
+        let saw = format!("Node {name} replicates from another server.");
+        let mut lacking = vec!["REPLICATION SLAVE ADMIN", "SLAVE MONITOR"];
+        lacking.retain(|privilege| !has_privilege(facts, privilege, &Level::Everything));
+        if lacking.is_empty() {
+            notes.warn(name, format!("{saw} The run stops its SQL thread around DDL, and starts it again."), "");
+            continue;
+        }
+        let verdict = if input.plan.accepts(REPLICATION_STOPS) { Verdict::Warned } else { Verdict::Failed };
+        let saw = format!(
+            "{saw} DDL can end its SQL thread and make it skip a transaction, and the account may not stop that thread."
+        );
+        let advice = format!(
+            "GRANT {} ON *.* TO {}. Or run STOP SLAVE SQL_THREAD there for the time of the change. Or take the risk: \
+             --accept {REPLICATION_STOPS}.",
+            lacking.join(", "),
+            facts.account
+        );
+        notes.add(verdict, Some(name), saw, advice);
     }
 }

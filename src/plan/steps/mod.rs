@@ -9,7 +9,10 @@ mod needs;
 pub(crate) use super::shadow_table::steps::{CopyStage, CopyStep};
 pub(crate) use needs::{NewIndexes, StepNeeds};
 
+use std::collections::BTreeSet;
+
 use super::{ConversionWindow, LateIndexes, Method, Plan, PlannedStatement, ShadowTable, TableGuards};
+use crate::sql::TableName;
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum PassStep<'p> {
@@ -105,6 +108,18 @@ impl Plan {
         let mut steps = (0..self.passes.len()).flat_map(|pass| self.steps_of(pass));
         self.statements.iter().any(|it| !it.watches.is_empty())
             || steps.any(|step| matches!(step, PassStep::Guard(..) | PassStep::Fill))
+    }
+
+    /// The tables that get them.
+    pub(crate) fn tables_with_triggers(&self) -> BTreeSet<TableName> {
+        let mut tables = BTreeSet::new();
+        for statement in &self.statements {
+            tables.extend(statement.watches.iter().map(|watch| watch.table.clone()));
+            tables.extend(statement.guards().into_iter().flat_map(|it| it.tables_with_triggers(self.dialect())));
+            tables.extend(statement.shadow_tables().iter().map(|it| it.table.clone()));
+            tables.extend(statement.table().filter(|_| statement.method().swaps()));
+        }
+        tables
     }
 
     /// Whether any DDL runs on each node by itself, which IST does not bring to a node that is away.

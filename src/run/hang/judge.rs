@@ -9,7 +9,7 @@ use super::{Cause, Hang, StuckNode};
 use crate::ddl::ast::Kind;
 
 /// How long a node must look stuck. TOI aborts the transactions that hold its locks, so its usual wait is far shorter.
-const STUCK_FOR: Duration = Duration::from_secs(3);
+pub(crate) const STUCK_FOR: Duration = Duration::from_secs(3);
 
 /// An applier shows this in a conflict of metadata locks. A client also shows it while it awaits its turn, and all
 /// through a statement that sets no state of its own (`wsrep_handle_mdl_conflict` and `wsrep_TOI_begin`).

@@ -6,7 +6,7 @@ mod tests;
 
 use serde::Serialize;
 
-pub(crate) use judge::{AFTER_ABORT_STATE, Ddl, Judgement, NodeSample, Round, Thread, judge};
+pub(crate) use judge::{AFTER_ABORT_STATE, Ddl, Judgement, NodeSample, Round, STUCK_FOR, Thread, judge};
 
 /// The nodes that are stuck, and what to do about it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

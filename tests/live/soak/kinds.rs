@@ -15,7 +15,7 @@ pub struct Series {
 pub type Kind = fn(&Graph, &mut Dice) -> Series;
 
 /// Name, weight and kind. As in real migrations, most are cheap.
-const KINDS: [(&str, usize, Kind); 21] = [
+const KINDS: [(&str, usize, Kind); 22] = [
     ("index", 18, index),
     ("column", 18, column),
     ("maintenance", 10, maintenance),
@@ -37,6 +37,7 @@ const KINDS: [(&str, usize, Kind); 21] = [
     ("swap-back", 1, swap_back),
     ("pt-osc", 1, pt_osc),
     ("backfill", 1, backfill),
+    ("to-innodb", 1, to_innodb),
 ];
 
 /// Each kind as often as its weight says: all kinds, or those that `only` names with commas.
@@ -199,6 +200,20 @@ fn trigger(graph: &Graph, dice: &mut Dice) -> Series {
     };
     let create = format!("CREATE TRIGGER {name} {event} ON {table} FOR EACH ROW {body}");
     Series::of(table, dice, [create, format!("DROP TRIGGER {name}")])
+}
+
+/// A MyISAM table is converted while a trigger names it. Clients never meet the trigger's condition.
+fn to_innodb(graph: &Graph, dice: &mut Dice) -> Series {
+    let table = dice.one_of(&graph.tables);
+    let (name, log) = (table.with("extra"), table.with("myisam"));
+    let body = format!("INSERT INTO {log} SELECT NEW.id FROM DUAL WHERE NEW.id < 0");
+    let changes = vec![
+        Change::apply(format!("CREATE TABLE {log} (id INT PRIMARY KEY) ENGINE = MyISAM")),
+        Change::apply(format!("CREATE TRIGGER {name} AFTER UPDATE ON {table} FOR EACH ROW {body}")),
+        Change::apply(format!("ALTER TABLE {log} ENGINE = InnoDB")).with(&["--method", *dice.one_of(&["auto", "rsu"])]),
+        Change::apply(format!("DROP TRIGGER {name}; DROP TABLE {log}")),
+    ];
+    Series { table: table.clone(), changes }
 }
 
 fn view(graph: &Graph, dice: &mut Dice) -> Series {

@@ -182,7 +182,7 @@ async fn measure(sandbox: &Sandbox, rows: u64, progress: &Progress) -> Result<Me
     tokio::time::sleep(Duration::from_secs(1)).await;
     let ((), idle) = run_timed(&workload, tokio::time::sleep(IDLE_MEASURE_TIME)).await;
     progress.note("applying fixtures/demo.sql");
-    let (plan, laps) = apply(sandbox, &workload, &progress.global).await?;
+    let (plan, laps, complaint) = apply(sandbox, &workload, &progress.global).await?;
     tokio::time::sleep(CHART_TIME_MARGIN).await;
     progress.note(&format!("the same rebuild in plain TOI: {REBUILD}"));
     let (outcome, plain) = run_timed(&workload, first.execute_in(DATABASE, REBUILD)).await;
@@ -197,7 +197,8 @@ async fn measure(sandbox: &Sandbox, rows: u64, progress: &Progress) -> Result<Me
         lost += losses.lost.len() + losses.ghosts.len();
     }
     let nodes = sandbox.nodes().iter().map(|node| node.name().into()).collect();
-    let (acknowledged, left) = (ledger.acknowledged(), problems_after_run(sandbox).await?);
+    let (acknowledged, mut left) = (ledger.acknowledged(), problems_after_run(sandbox).await?);
+    left.extend(Some(complaint).filter(|text| !text.is_empty()));
     let broken = broken_invariants(sandbox.nodes(), &shop.invariants()).await?;
     Ok(Measured { clients, recording, nodes, idle, plan, laps, plain, acknowledged, lost, broken, left })
 }
@@ -280,8 +281,8 @@ async fn run_timed<T>(workload: &Workload, work: impl Future<Output = T>) -> (T,
     (done, Window { from, to: workload.now() })
 }
 
-/// Plans and applies the file with the same code as `schema apply`.
-async fn apply(sandbox: &Sandbox, workload: &Workload, global: &Global) -> Result<(Plan, Vec<Lap>), Failure> {
+/// Plans and applies the file with the same code as `schema apply`. The text is what the run had to complain of.
+async fn apply(sandbox: &Sandbox, workload: &Workload, global: &Global) -> Result<(Plan, Vec<Lap>, String), Failure> {
     let settings = Settings::load(Some(&sandbox.schema_toml()), &ConnectionArgs::default())?;
     let connector = global.connect(&settings).await?;
     let request = Request::new(vec![Text::new("fixtures/demo.sql", DEMO_SQL)], Some(DATABASE.into()));
@@ -292,8 +293,10 @@ async fn apply(sandbox: &Sandbox, workload: &Workload, global: &Global) -> Resul
     let plan = planned.plan;
     super::apply::refuse_what_is_refused(&plan)?;
     let mut signals = engine::Signals::listen()?;
-    let mut track = Track::new(|| workload.now(), RunView::new(RunFormat::Human, global));
-    let ending = engine::apply(plan.clone(), &connector, &settings, &mut track, &mut signals).await?;
+    let view = RunView::new(RunFormat::Human, global);
+    let watch = view.hang_watch(&connector);
+    let mut track = Track::new(|| workload.now(), view);
+    let ending = watch.during(engine::apply(plan.clone(), &connector, &settings, &mut track, &mut signals)).await?;
     let laps = track.laps(&plan);
     track.into_view().clear();
     if ending.outcome.code() != ExitCode::Done {
@@ -302,7 +305,7 @@ async fn apply(sandbox: &Sandbox, workload: &Workload, global: &Global) -> Resul
             format!("The file was not applied to its end. {}", ending.text),
         ));
     }
-    Ok((plan, laps))
+    Ok((plan, laps, ending.text))
 }
 
 /// What is not as it should be after the run.

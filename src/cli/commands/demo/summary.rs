@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::groups::grouped;
 use crate::plan::Method;
 use crate::report::{Grid, Style};
 use crate::sandbox::workload::Figures;
@@ -62,6 +63,9 @@ pub(super) struct Summary {
 /// How much longer the longest gap may be during a roll than when nothing runs.
 const MAX_GAP_RATIO: f64 = 3.0;
 
+/// How long writes may wait for any other method: the default of `max_stall`.
+const MAX_GAP: Duration = Duration::from_secs(1);
+
 /// The table and the sentences below it.
 pub(super) fn print(summary: &Summary, style: Style) -> String {
     let mut page =
@@ -113,6 +117,15 @@ pub(super) fn print(summary: &Summary, style: Style) -> String {
         );
     } else {
         add(true, "The table is so small that no change needed a roll. More `--rows` show one.".into());
+    }
+    let others = summary.applied.iter().filter(|line| line.how != How::Applied(Method::Rsu));
+    for (method, lines) in grouped(others.map(|line| (line.how.word(), line))) {
+        let gap = lines.iter().map(|line| line.figures.longest_write_gap).max().unwrap_or_default();
+        let (gap_text, most) = (milliseconds(gap), milliseconds(MAX_GAP));
+        add(
+            gap <= MAX_GAP,
+            format!("During {method} the longest time without a write was {gap_text} (at most {most})."),
+        );
     }
     if all > failures {
         add(false, format!("{} of the clients' statements failed during changes that did not roll.", all - failures));
@@ -191,6 +204,12 @@ mod tests {
         let bad = print(&summary, Style::plain(100));
         assert_eq!(bad.matches("!!").count(), 5, "{bad}");
         assert!(bad.contains("2 x connection lost"), "{bad}");
+        summary.applied = vec![SummaryRow { how: How::Applied(Method::ShadowTable), ..line("a copy", 49_000, 0) }];
+        let stalled = print(&summary, Style::plain(100));
+        assert!(
+            stalled.contains("!!  During SHADOW-TABLE the longest time without a write was 49,000 ms"),
+            "{stalled}"
+        );
     }
 
     #[test]

@@ -17,6 +17,7 @@ use super::walk::KeyWalk;
 use super::{
     Count, PROGRESS_INTERVAL, WSREP_ON_QUERY, begin_sql, lock_rows, needs_session_state, report_started, row_lock_query,
 };
+use crate::cluster::journal::take_transaction_id;
 use crate::cluster::{ClusterError, Outcome, Rows, Session};
 use crate::dml::{Chunks, Head, Verb};
 use crate::engine::apply::context::Context;
@@ -69,7 +70,8 @@ pub(super) async fn run_in(
     }
     let (mut done, mut count) = (mark.done, Count::of(&mark));
     let walk = Box::pin(scope.walk(&mut cx.nodes, cx.plan, open, (mark.upto, mark.last))).await?;
-    let (start, locking) = (ChunkStart::of(open, statement), row_lock_query(cx.plan, statement, true));
+    let (start, locking) =
+        (ChunkStart::of(open, statement, cx.nodes.speller.home()), row_lock_query(cx.plan, statement, true));
     let mut divided = Divided { statement, parts, marks, start, locking, row_count: open.row_count, walk };
     let (started, mut reported, mut throttle) = (Instant::now(), Instant::now(), Throttle::new());
     while !done {
@@ -114,15 +116,18 @@ async fn first_mark(
 /// could swallow the error.
 pub(super) struct ChunkStart {
     begin: String,
+    /// What takes the place of the lock. An INSERT .. SELECT would otherwise begin with shared locks.
+    takes_id: String,
     changes_walked_rows: bool,
     reads_utf8: bool,
 }
 
 impl ChunkStart {
-    pub(super) fn of(open: &MigrationSession, statement: &PlannedStatement) -> Self {
+    pub(super) fn of(open: &MigrationSession, statement: &PlannedStatement, home: &str) -> Self {
         let verb = Head::read(&statement.execute, open.dialect).map(|head| head.verb);
         Self {
             begin: begin_sql(statement, true, "START TRANSACTION"),
+            takes_id: take_transaction_id(home),
             changes_walked_rows: matches!(verb, Some(Verb::Update | Verb::Delete)),
             reads_utf8: open.reads_utf8(),
         }
@@ -141,7 +146,7 @@ impl ChunkStart {
         // Under another character set the server would misread the names in the lock.
         let lock =
             walk.lock_nowait_sql(end).filter(|lock| self.changes_walked_rows && (self.reads_utf8 || lock.is_ascii()));
-        let sql = format!("{before}{}; {}", self.begin, lock.as_deref().unwrap_or("DO 0"));
+        let sql = format!("{before}{}; {}", self.begin, lock.as_deref().unwrap_or(&self.takes_id));
         Ok(session.query_all(&sql).await?.first().map(Rows::scalar).transpose()?.flatten())
     }
 }

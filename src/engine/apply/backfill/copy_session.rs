@@ -10,6 +10,7 @@ use tokio::time::Instant;
 use super::OWN_WRITE_TIMEOUT;
 use super::ranges::{Key, keys};
 use super::walk::{KeyWalk, without_lock_wait};
+use crate::cluster::journal::take_transaction_id;
 use crate::cluster::{ClusterError, Session};
 use crate::dml::Chunks;
 use crate::engine::apply::context::migration_session::MigrationSession;
@@ -67,6 +68,7 @@ pub(super) struct CopySession {
     copy: RowCopy,
     /// The shadow table's key, if it is unique and sorts like that of the table.
     shadow_key: Option<Chunks>,
+    takes_id: String,
 }
 
 impl CopySession {
@@ -84,7 +86,12 @@ impl CopySession {
         open.use_database(Some(&table.table.database)).await?;
         open.session.query_all(&format!("{}; {SETTINGS}", table.rows.settings)).await?;
         let shadow_key = table.shadow_key().filter(|_| table.rows.keyless.is_none());
-        Ok(Self { session: open.session, copy: table.rows.clone(), shadow_key })
+        Ok(Self {
+            session: open.session,
+            copy: table.rows.clone(),
+            shadow_key,
+            takes_id: take_transaction_id(nodes.speller.home()),
+        })
     }
 
     /// Leaves no transaction open, whatever the outcome.
@@ -118,7 +125,7 @@ impl CopySession {
             }
         }
         // The slow way locks the rows, and looks each one up. An error is then about a row that really needs copying.
-        self.session.query("START TRANSACTION").await?;
+        self.session.query_all(&format!("START TRANSACTION; {}", self.takes_id)).await?;
         let mut inserted = 0;
         for sql in self.copy.insert_missing(wanted) {
             inserted = self.session.execute(&chunk.statement(sql), Some(OWN_WRITE_TIMEOUT)).await?.affected_rows;

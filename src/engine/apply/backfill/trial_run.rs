@@ -40,7 +40,7 @@ pub(super) async fn run(
     let Some(last) = last_key(&mut open.session, parts).await? else { return Ok(()) };
     let mut walk = Box::pin(scope.walk(&mut cx.nodes, cx.plan, open, (None, last))).await?;
     let (row_count, mut throttle) = (open.row_count, Throttle::new());
-    let chunk_start = ChunkStart::of(open, statement);
+    let chunk_start = ChunkStart::of(open, statement, cx.nodes.speller.home());
     let mut progress =
         ScanProgress::new(statement.index, ScanKind::Trial, estimated_rows(&mut open.session, parts).await?, 0);
     let suspects = chunks_that_may_fail(&mut cx.nodes, cx.plan, open, scope).await?;

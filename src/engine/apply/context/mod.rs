@@ -61,6 +61,7 @@ pub(crate) struct Context<'a> {
 impl<'a> Context<'a> {
     pub(crate) fn new(run: ActiveRun<'a>, plan: &'a Plan, mut nodes: Nodes) -> Self {
         nodes.speller.accepts_hang = plan.accepts(CLUSTER_HANG);
+        nodes.accepted.clone_from(&plan.accepted);
         nodes.sender.wait_as_planned(&plan.policy);
         nodes.spares_absent = !plan.away.is_empty();
         nodes.heartbeat = Some(run.writer.heartbeat());

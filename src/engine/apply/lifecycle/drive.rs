@@ -103,8 +103,8 @@ async fn run_action(
     }
     let state = machine.state().clone();
     // If the run pauses at this checkpoint, it journals its exact state. Between chunks the action's intent entry suffices.
-    executor.cx.pacer.entry = matches!(action, Action::Checkpoint(_))
-        .then(|| journal_entry_body(&state, &executor.turns.out, executor.cx.gtids));
+    executor.cx.pacer.entry =
+        matches!(action, Action::Checkpoint(_)).then(|| journal_entry(&state, &executor.turns.out, &executor.cx));
     let (hangup, halt) = (executor.cx.pacer.hangup.clone(), executor.cx.halt.clone());
     let lost = executor.cx.run.writer.lost();
     let connector = executor.cx.run.connector.clone();
@@ -164,7 +164,7 @@ async fn run_action(
     let effects = machine.step(Input::Answer(id, answer));
     report_if_verified(&mut executor.cx, machine.state(), &action, pass);
     if rules.after.contains(&FollowUp::RecordAnswer) {
-        let body = journal_entry_body(machine.state(), &executor.turns.out, executor.cx.gtids);
+        let body = journal_entry(machine.state(), &executor.turns.out, &executor.cx);
         executor.cx.run.writer.write_behind("toi_answered", body).await;
     }
     effects
@@ -207,7 +207,7 @@ async fn prepare(executor: &mut Executor<'_>, state: &State, action: &Action) ->
 async fn journal(executor: &mut Executor<'_>, state: &State, action: &Action) -> Result<(), Input> {
     prepare(executor, state, action).await.map_err(|answer| Input::Answer(0, answer))?;
     let (started, clock) = (Instant::now(), SystemTime::now());
-    let body = journal_entry_body(state, &executor.turns.out, executor.cx.gtids);
+    let body = journal_entry(state, &executor.turns.out, &executor.cx);
     let written = executor.cx.run.writer.write(action.name(), &body).await;
     executor.cx.timings.seconds.journal += started.elapsed().as_secs_f64();
     match written {
@@ -225,6 +225,13 @@ async fn journal(executor: &mut Executor<'_>, state: &State, action: &Action) ->
             Err(Input::Answer(0, Answer::Failed(Fault::new(FaultKind::Failed, error.to_string()))))
         }
     }
+}
+
+/// The body of a journal entry of a run in progress.
+pub(super) fn journal_entry(state: &State, rotation: &BTreeMap<String, FleetSaved>, cx: &Context<'_>) -> Value {
+    let mut body = journal_entry_body(state, rotation, cx.gtids);
+    cx.nodes.store_watches(&mut body);
+    body
 }
 
 /// The body of a journal entry: everything that another process needs to resume the run.

@@ -12,13 +12,13 @@ use crate::engine::apply::context::{Context, answer_for_error};
 use crate::engine::apply::method::rsu::Rsu;
 use crate::engine::apply::method::{batch, copy, rows, toi, without_default};
 use crate::engine::apply::nodes::Nodes;
-use crate::engine::apply::nodes::procedure_cache::PROCEDURE_CRASH;
 use crate::engine::apply::safeguard::mode::Mode;
 use crate::engine::apply::sender::blockers;
 use crate::engine::apply::shadow_table::keep_old::end_revertible_swaps;
+use crate::engine::apply::shadow_table::table_watch::TableWatch;
 use crate::engine::apply::step::turn::{self, Turns};
 use crate::engine::apply::step::{
-    checkpoint, conversion_window, guards, members, preflight, stall_limit, temporary_triggers, triggers,
+    checkpoint, conversion_window, guards, members, new_objects, preflight, stall_limit, temporary_triggers, triggers,
 };
 use crate::engine::apply::watch::{catch_up, signs, write_watch};
 use crate::engine::apply::{session, trigger_cache, verify};
@@ -43,6 +43,7 @@ pub(crate) struct Executor<'a> {
     /// Another process has begun the run.
     pub(crate) is_resumed: bool,
     has_safe_triggers: bool,
+    table_watch: Option<TableWatch<'a>>,
 }
 
 impl<'a> Executor<'a> {
@@ -58,6 +59,7 @@ impl<'a> Executor<'a> {
             keeps_footprint: false,
             is_resumed: false,
             has_safe_triggers: false,
+            table_watch: None,
         }
     }
 
@@ -65,15 +67,17 @@ impl<'a> Executor<'a> {
     pub(crate) async fn execute(&mut self, state: &State, action: &Action, stop: &Stop) -> Answer {
         let (cx, rules) = (&mut self.cx, action.rules());
         self.gone_are_out = self.gone_are_out || members::keep_gone_out(cx).await;
-        cx.nodes.mode = Mode::of(rules, state, cx.plan.accepts(PROCEDURE_CRASH), stop);
+        cx.nodes.mode = Mode::of(rules, state, stop);
         cx.nodes.sender.end_series().await;
+        // The end of the run repeats this, and reports a failure.
+        Box::pin(cx.nodes.restart_replication(|node| state.nodes.get(node).is_none_or(|it| it.in_service()))).await;
         cx.nodes.reloads.outdate_all();
         cx.pass.number = state.pass;
         cx.pacer.meanwhile = state.in_force_while_waiting();
         note_tables_with_triggers(&mut cx.nodes, cx.pass);
 
         let answer = match Box::pin(self.prepare(state, rules.before)).await {
-            Ok(()) => self.dispatch(state, action, stop).await,
+            Ok(()) => self.dispatch_beside_watch(state, action, stop).await,
             Err(answer) => answer,
         };
 
@@ -100,6 +104,13 @@ impl<'a> Executor<'a> {
                 Preparation::BeginPass => before_first_node(cx, state).await?,
                 Preparation::EvictionPause if !cx.runs_node_by_node => {}
                 Preparation::PurgePause | Preparation::EvictionPause => prepare_purge_pause(cx).await,
+                Preparation::StopReplication => {
+                    let node = cx.nodes.mode.node_out_of_service;
+                    cx.nodes.stop_replication(node).await.map_err(answer_for_error)?;
+                }
+                Preparation::ListObjects if !is_pass_starting(state) => {}
+                Preparation::ListObjects => new_objects::list(cx).await.map_err(answer_for_error)?,
+                Preparation::CompareNew => new_objects::compare(cx, state).await?,
             }
         }
         Ok(())
@@ -121,6 +132,26 @@ impl<'a> Executor<'a> {
         }
         self.has_safe_triggers = true;
         Ok(())
+    }
+
+    /// While a copy is filled or waits, somebody else's DDL on its table ends the action.
+    async fn dispatch_beside_watch(&mut self, state: &State, action: &Action, stop: &Stop) -> Answer {
+        let is_watched = matches!(action, Action::Copy | Action::Checkpoint(_))
+            && state.goal == Goal::Forward
+            && state.method.copy().is_there()
+            && !state.method.sent();
+        if !is_watched {
+            return self.dispatch(state, action, stop).await;
+        }
+        let watch = self.table_watch.take().filter(|watch| watch.pass == state.pass);
+        let mut watch = watch.unwrap_or_else(|| TableWatch::of(&self.cx));
+        let answer = tokio::select! {
+            biased;
+            answer = self.dispatch(state, action, stop) => answer,
+            fault = Box::pin(watch.until_outdated()) => Answer::Failed(fault),
+        };
+        self.table_watch = Some(watch);
+        answer
     }
 
     fn dispatch<'f>(&'f mut self, state: &'f State, action: &'f Action, stop: &'f Stop) -> LocalBoxFuture<'f, Answer> {

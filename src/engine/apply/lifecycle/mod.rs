@@ -43,8 +43,13 @@ pub(super) fn run_and_verify<'a>(
             executor.cx.nodes.procedure_cache.take_over();
         }
         announce(&mut executor, command, left).await;
+        Box::pin(executor.cx.nodes.begin_replication_watch()).await;
+        if executor.cx.plan.adds_triggers() {
+            Box::pin(executor.cx.nodes.begin_streaming_watch(executor.is_resumed)).await;
+        }
         let (mut ending, stopped_at) = drive::drive(&mut executor, &mut machine, signals).await;
         clean_up(&mut executor, machine.state(), &mut ending).await;
+        Box::pin(leave_servers_as_found(&mut executor.cx, machine.state().goal, &mut ending)).await;
         let rows_compared = verify::rows::at_the_end(&mut executor.cx, machine.state(), &mut ending, signals).await;
         Box::pin(conclude(executor, &machine, Facts { command, stopped_at, rows_compared }, ending)).await
     })
@@ -89,6 +94,22 @@ async fn clean_up(executor: &mut Executor<'_>, state: &State, ending: &mut Endin
     }
 }
 
+/// Switches on again what the run has switched off. It is not done while replication into the cluster stands.
+async fn leave_servers_as_found(cx: &mut Context<'_>, goal: Goal, ending: &mut Ending) {
+    ending.left.extend(cx.nodes.restore_servers().await);
+    let dead = cx.nodes.describe_dead_replication().await;
+    if ending.outcome == Outcome::Done && goal != Goal::Back && !dead.is_empty() {
+        ending.outcome = Outcome::Resumable;
+        ending.text = format!(
+            "All statements have run. {} Start it again, and `schema resume` ends the run. If it is to stay stopped, \
+             `schema abort` ends the run, and keeps the schema.",
+            dead.join(" ")
+        );
+    } else {
+        ending.left.extend(dead);
+    }
+}
+
 /// What a run's summary says beside its ending.
 struct Facts {
     command: &'static str,
@@ -104,6 +125,9 @@ async fn conclude(executor: Executor<'_>, machine: &Machine, facts: Facts, mut e
     cx.timings.seconds.total += cx.timings.seconds.verify_rows;
     let programs = Box::pin(final_program_digests(&mut cx.nodes, cx.plan)).await;
     let aborted = add_final_node_status(&mut cx, &mut ending).await;
+    if let Some(stall) = cx.run.reporter.recorder.take_stall() {
+        add_sentence(&mut ending, &stall);
+    }
     let footprint = match footprint {
         Some(begun) if !keeps_footprint => footprint::complete_footprint(begun, &cx.nodes.connector).await,
         kept => kept,
@@ -140,7 +164,7 @@ async fn conclude(executor: Executor<'_>, machine: &Machine, facts: Facts, mut e
     if let Some(footprint) = footprint {
         summary[RunFootprint::FIELD] = json!(footprint);
     }
-    let body = drive::journal_entry_body(machine.state(), &turns.out, cx.gtids);
+    let body = drive::journal_entry(machine.state(), &turns.out, &cx);
     cx.run.writer.record_at_the_end(applied_files::files_to_record(plan, machine.state(), ending.outcome));
     if let Err(error) = cx.run.writer.finish_with(Some(body), ending.outcome.into(), &summary).await {
         // The lease times out by itself; the run stays open, and `resume` finds that nothing is left to do.

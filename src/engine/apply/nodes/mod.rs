@@ -1,8 +1,10 @@
 //! The nodes of a run, by their numbers in the plan, and the sessions with them.
 
 pub(crate) mod procedure_cache;
+mod replication;
 mod silent;
 mod steps;
+mod streaming_watch;
 
 use std::borrow::Cow;
 use std::cell::Cell;
@@ -10,6 +12,8 @@ use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
 use futures_util::future::LocalBoxFuture;
+use serde::Deserialize;
+use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 
 use super::safeguard::barrier::LocalChanges;
@@ -20,6 +24,8 @@ use super::safeguard::sender_state::SenderState;
 use super::safeguard::speller::Speller;
 use super::safeguard::upkeep::Upkeep;
 use crate::cluster::facts::inflow;
+use crate::cluster::journal::Journal;
+use crate::cluster::sql_threads::SqlThread;
 use crate::cluster::{ClusterError, Connector, Node, Session};
 use crate::config::{BalancerSettings, Settings};
 use crate::engine::runtime::journal_writer::Heartbeat;
@@ -30,6 +36,7 @@ use crate::join::join_all;
 use crate::plan::Inflow;
 use crate::server_error;
 use procedure_cache::ProcedureCache;
+use streaming_watch::StreamingWatch;
 
 /// A short `drain_timeout` is no reason to leave triggers half-made.
 const MIN_DDL_PATIENCE: Duration = Duration::from_secs(10);
@@ -47,6 +54,13 @@ pub(crate) struct Nodes {
     pub(crate) reloads: Reloads,
     pub(crate) upkeep: Upkeep,
     pub(crate) procedure_cache: ProcedureCache,
+    /// The SQL threads that are to be started again.
+    stopped_threads: Vec<SqlThread>,
+    threads_at_start: Option<replication::ThreadCounts>,
+    /// Only a run with triggers has one.
+    streaming_watch: Option<StreamingWatch>,
+    /// The codes of the risks that the user has accepted.
+    pub(crate) accepted: Vec<String>,
     /// How long DDL on one node is tried while its table is in use.
     pub(crate) patience: Duration,
     pub(crate) balancers: Vec<BalancerSettings>,
@@ -94,6 +108,10 @@ impl Nodes {
             reloads: Reloads::default(),
             upkeep: Upkeep::default(),
             procedure_cache: ProcedureCache::default(),
+            stopped_threads: Vec::new(),
+            threads_at_start: None,
+            streaming_watch: None,
+            accepted: Vec::new(),
             patience,
             balancers: settings.balancers.clone(),
             may_await_drop: false,
@@ -142,6 +160,38 @@ impl Nodes {
         session.query(sql).await?;
         session.close().await;
         Ok(())
+    }
+
+    /// Reads or writes a list of the journal, through a node that is in service.
+    pub(crate) async fn in_journal<T>(
+        &self,
+        work: impl AsyncFnOnce(&mut Journal) -> Result<T, ClusterError>,
+    ) -> Result<T, ClusterError> {
+        let mut journal = Journal::new(self.connector.clone(), self.speller.home());
+        journal.avoid(self.mode.node_out_of_service.map(|node| self.name(node))).await;
+        let done = Box::pin(work(&mut journal)).await;
+        journal.close().await;
+        done
+    }
+
+    /// Adds to a journal entry what the run has seen of its site, for a process that takes it over.
+    pub(crate) fn store_watches(&self, entry: &mut Value) {
+        if let Some(watch) = &self.streaming_watch {
+            entry["streaming"] = json!(watch);
+        }
+        if let Some(counts) = self.threads_at_start.as_ref().filter(|counts| !counts.is_empty()) {
+            entry["sql_threads"] = json!(counts);
+        }
+    }
+
+    pub(crate) fn load_watches(&mut self, entry: &Value) {
+        self.streaming_watch = Deserialize::deserialize(&entry["streaming"]).ok();
+        self.threads_at_start = Deserialize::deserialize(&entry["sql_threads"]).ok();
+    }
+
+    /// Whether the risk with this `--accept` code refuses the present work.
+    pub(crate) fn must_ask(&self, code: &str) -> bool {
+        self.mode.needs_consent && !self.accepted.iter().any(|accepted| accepted == code)
     }
 
     pub(crate) fn non_writers(&self) -> Vec<usize> {
@@ -243,10 +293,19 @@ impl Nodes {
         }
     }
 
+    /// Undoes what was switched off on the servers for the time of DDL. Returns a sentence on each thing that stays off.
+    pub(crate) async fn restore_servers(&mut self) -> Vec<String> {
+        let mut problems = Box::pin(self.restart_replication(|_| true)).await;
+        problems.extend(Box::pin(self.restore_procedure_cache()).await);
+        problems
+    }
+
     /// Closes the monitoring sessions.
     pub(crate) async fn close_observers(&mut self) {
         self.sender.end_series().await;
-        Box::pin(self.restore_procedure_cache()).await;
+        for problem in self.restore_servers().await {
+            tracing::warn!("{problem}");
+        }
         std::mem::take(&mut self.logins).values().for_each(JoinHandle::abort);
         for session in self.observers.iter_mut().filter_map(Option::take) {
             session.close().await;

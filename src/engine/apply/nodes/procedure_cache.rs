@@ -1,4 +1,4 @@
-//! Turns off the nodes' cache of stored procedures around DDL, on servers where a cached procedure can crash its node.
+//! Turns off the nodes' cache of stored procedures and functions around DDL, on servers where it can crash a node.
 //!
 //! From 11.2 on, a cached procedure parses a statement again when its table has changed. If an applier aborts the session
 //! just then, the rollback finds no statement and the node crashes (`sp_lex_keeper::validate_lex_and_exec_core`, seen on
@@ -53,6 +53,10 @@ impl ProcedureCache {
 struct Reading {
     size: u64,
     calls: u64,
+    /// The application has stored procedures or functions.
+    has_routines: bool,
+    /// The server does not count the calls of functions.
+    has_functions: bool,
 }
 
 /// A node whose clients call procedures and meet conflicts, and whose cache could not be turned off.
@@ -64,7 +68,7 @@ pub(crate) struct AtRisk {
 impl AtRisk {
     pub(crate) fn warning(&self) -> String {
         format!(
-            "Clients of {} call stored procedures and meet conflicts. By a server bug, DDL can then crash the node. \
+            "Clients of {} call stored routines and meet conflicts. By a server bug, DDL can then crash the node. \
              `stored_program_cache` could not be set to 0 to prevent that. {}",
             self.node, self.error
         )
@@ -72,7 +76,7 @@ impl AtRisk {
 }
 
 impl Nodes {
-    /// Before DDL on a table of the application. Nodes that have never run a CALL are left alone.
+    /// Before DDL on a table of the application. Nodes without stored routines are left alone.
     pub(crate) async fn turn_procedure_cache_off(&mut self) -> Result<Option<AtRisk>, ClusterError> {
         if self.procedure_cache.last_look.is_some_and(|at| at.elapsed() < READING_VALID_FOR) || !self.reparses().await?
         {
@@ -82,7 +86,7 @@ impl Nodes {
         for (node, reading) in self.readings().await.into_iter().enumerate() {
             let before = match reading {
                 Ok(before) => before,
-                Err(error) if self.mode.needs_consent && !self.mode.must_go_on => return Err(error),
+                Err(error) if self.must_ask(PROCEDURE_CRASH) && !self.mode.must_go_on => return Err(error),
                 Err(error) => {
                     tracing::warn!("The procedure cache of {} may be on during this DDL. {error}", self.name(node));
                     continue;
@@ -94,10 +98,10 @@ impl Nodes {
                     self.procedure_cache.restore_later();
                     continue;
                 }
-                Reading { calls: 0, .. } => continue,
+                Reading { calls: 0, has_routines: false, .. } => continue,
                 _ => self.procedure_cache.restore_later(),
             }
-            let view = self.size_view();
+            let view = size_view(self.speller.home());
             let keep = format!("CREATE OR REPLACE VIEW {view} AS SELECT {} AS size", before.size);
             // Making a view outdates all cached procedures, also those of idle connections.
             match self.on_node_alone(node, &format!("{keep}; SET GLOBAL stored_program_cache = 0; {keep}")).await {
@@ -112,7 +116,7 @@ impl Nodes {
             tracing::info!("stored_program_cache is 0 until the DDL has ended.");
             Wait::new("running calls to end", RUNNING_CALL_GRACE, Stop::NEVER).sit_out().await;
         }
-        let is_refused = at_risk.is_some() && self.mode.needs_consent;
+        let is_refused = at_risk.is_some() && self.must_ask(PROCEDURE_CRASH);
         self.procedure_cache.last_look = (!is_refused).then(Instant::now);
         Ok(at_risk)
     }
@@ -124,33 +128,33 @@ impl Nodes {
         }
     }
 
-    /// A node that fails is named, and tried again while the run lasts.
-    pub(super) async fn restore_procedure_cache(&mut self) {
+    /// Returns a sentence on each node that fails. It is tried again while the run lasts.
+    pub(super) async fn restore_procedure_cache(&mut self) -> Vec<String> {
+        let mut problems = Vec::new();
         if self.procedure_cache.restore_at.take().is_none() || !self.reparses().await.unwrap_or(true) {
-            return;
+            return problems;
         }
         self.procedure_cache.last_look = None;
         for (node, reading) in self.readings().await.into_iter().enumerate() {
             if let Err(error) = async { self.restore_size(node, reading?).await }.await {
-                let (name, view) = (self.name(node), self.size_view());
-                tracing::warn!(
-                    "stored_program_cache may still be 0 on {name}. Its view {view} has the former value. {error}"
-                );
+                let (name, restore) = (self.name(node), restore_sql(self.speller.home()));
+                problems.push(format!("stored_program_cache may still be 0 on {name}. Run `{restore}` there. {error}"));
                 self.procedure_cache.restore_later();
             }
         }
+        problems
     }
 
     /// A size of 0 that the DBA has set stays, because it has no view.
     async fn restore_size(&self, node: usize, now: Reading) -> Result<(), ClusterError> {
-        let view = self.size_view();
+        let view = size_view(self.speller.home());
         let drop_view = format!("DROP VIEW IF EXISTS {view}");
         if now.size > 0 {
             // A view that stays does no harm, and an account that could not turn the cache off cannot drop it.
             let _ = self.on_node_alone(node, &drop_view).await;
             return Ok(());
         }
-        let restore = format!("SET GLOBAL stored_program_cache = (SELECT size FROM {view}); {drop_view}");
+        let restore = format!("{}; {drop_view}", restore_sql(self.speller.home()));
         match self.on_node_alone(node, &restore).await {
             Err(error) if error.code() != Some(server_error::NO_SUCH_TABLE) => Err(error),
             _ => Ok(()),
@@ -166,10 +170,6 @@ impl Nodes {
         Ok(Quirk::ReparsesTriggers.is_in(version?))
     }
 
-    fn size_view(&self) -> String {
-        format!("{}.stored_program_cache", quote_name(self.speller.home()))
-    }
-
     async fn readings(&mut self) -> Vec<Result<Reading, ClusterError>> {
         self.on_all(async |_, observer| read(observer).await).await
     }
@@ -182,22 +182,44 @@ impl Nodes {
     }
 }
 
+fn size_view(home: &str) -> String {
+    format!("{}.stored_program_cache", quote_name(home))
+}
+
+pub(crate) fn restore_sql(home: &str) -> String {
+    format!("SET GLOBAL stored_program_cache = (SELECT size FROM {})", size_view(home))
+}
+
+/// Whether a run has turned the node's cache off, and not on again. `home` is the journal's database.
+pub(crate) async fn is_left_off(session: &mut Session, home: &str) -> bool {
+    let sql = format!("SELECT 1 FROM {} WHERE @@GLOBAL.stored_program_cache = 0", size_view(home));
+    session.query(&sql).await.is_ok_and(|rows| !rows.is_empty())
+}
+
 async fn read(observer: &mut Session) -> Result<Reading, ClusterError> {
-    const SQL: &str = "SELECT @@GLOBAL.stored_program_cache AS size, CAST(variable_value AS UNSIGNED) AS calls \
-                       FROM information_schema.global_status WHERE variable_name = 'COM_CALL_PROCEDURE'";
+    const SQL: &str = "SELECT @@GLOBAL.stored_program_cache AS size, CAST(variable_value AS UNSIGNED) AS calls, r.* \
+        FROM information_schema.global_status, \
+        (SELECT COUNT(*) > 0 AS has_routines, IFNULL(MAX(routine_type <> 'PROCEDURE'), 0) AS has_functions \
+        FROM information_schema.routines WHERE routine_schema NOT IN ('sys', 'mysql')) AS r \
+        WHERE variable_name = 'COM_CALL_PROCEDURE'";
     let rows = observer.query(SQL).await?;
     let missing = || ClusterError::Shape { node: observer.node().to_owned(), what: "no Com_call_procedure".to_owned() };
     let row = rows.first().ok_or_else(missing)?;
-    Ok(Reading { size: row.get("size")?, calls: row.get("calls")? })
+    Ok(Reading {
+        size: row.get("size")?,
+        calls: row.get("calls")?,
+        has_routines: row.get("has_routines")?,
+        has_functions: row.get("has_functions")?,
+    })
 }
 
-/// Whether a node gets calls and aborts clients at present.
+/// Whether a node may get calls, and aborts clients at present.
 async fn has_calls_and_conflicts(observer: &mut Session) -> Result<bool, ClusterError> {
-    let mut counters = async || -> Result<(u64, u64), ClusterError> {
-        Ok((read(observer).await?.calls, observer.wsrep_status().await?.number("wsrep_local_bf_aborts")))
+    let mut counters = async || -> Result<(Reading, u64), ClusterError> {
+        Ok((read(observer).await?, observer.wsrep_status().await?.number("wsrep_local_bf_aborts")))
     };
     let before = counters().await?;
     Wait::new("a second reading", CALL_SAMPLE_TIME, Stop::NEVER).sit_out().await;
     let now = counters().await?;
-    Ok(now.0 > before.0 && now.1 > before.1)
+    Ok((now.0.has_functions || now.0.calls > before.0.calls) && now.1 > before.1)
 }

@@ -64,6 +64,7 @@ impl Nodes {
     }
 
     async fn raise_barrier(&mut self, barrier: Barrier, view: &View) -> Result<(), ClusterError> {
+        self.note_streaming().await;
         let mut session = self.writer_session().await?;
         self.tie_to_lease(&mut session).await?;
         // Whoever joins after this look either gets the table by SST, or lacks the step.
@@ -73,6 +74,7 @@ impl Nodes {
         barrier.write(&mut session).await?;
         session.close().await;
         barrier.remove().await;
+        self.disregard_own_streaming().await;
         self.has_barred = true;
         Ok(())
     }

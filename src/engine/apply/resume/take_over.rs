@@ -146,6 +146,7 @@ pub(crate) async fn take_over_with_answers(
     executor.cx.timings.measured = RunSummary::read(&found.run.summary).measured;
     executor.cx.watcher.answers = answers.to_vec();
     executor.turns.out = rotation;
+    found.last.iter().for_each(|entry| executor.cx.nodes.load_watches(&entry.body));
     executor.keeps_footprint = way == Way::Back && at_the_stop.is_some();
     executor.footprint = at_the_stop.or_else(|| RunFootprint::stored(&found.run.plan));
     if plan.rolls() && found.last.as_ref().is_some_and(|entry| entry.body.get("gtids").is_none()) {

@@ -7,6 +7,7 @@ use crate::run::{Goal, OnSignal, Rules, State};
 pub(crate) struct Mode {
     /// The work must not fail for another node, as while one is drained. Members and barrier come afterwards.
     pub(crate) must_go_on: bool,
+    pub(crate) node_out_of_service: Option<usize>,
     /// A risk that the user has not accepted refuses the work. A clean-up takes the risk, because it must end.
     pub(crate) needs_consent: bool,
     /// How a signal reaches the sender and the waits.
@@ -15,13 +16,15 @@ pub(crate) struct Mode {
 
 impl Mode {
     /// For the end of a run, and for DDL outside of one.
-    pub(crate) const CLEAN_UP: Self = Self { must_go_on: false, needs_consent: false, stop: Stop::NEVER };
+    pub(crate) const CLEAN_UP: Self =
+        Self { must_go_on: false, node_out_of_service: None, needs_consent: false, stop: Stop::NEVER };
 
-    /// `accepts_risk` says whether the user has answered in advance.
-    pub(crate) fn of(rules: Rules, state: &State, accepts_risk: bool, stop: &Stop) -> Self {
+    pub(crate) fn of(rules: Rules, state: &State, stop: &Stop) -> Self {
+        let node_out_of_service = state.nodes.iter().position(|node| !node.in_service());
         Self {
-            must_go_on: state.nodes.iter().any(|node| !node.in_service()),
-            needs_consent: state.goal == Goal::Forward && !rules.is_clean_up && !accepts_risk,
+            must_go_on: node_out_of_service.is_some(),
+            node_out_of_service,
+            needs_consent: state.goal == Goal::Forward && !rules.is_clean_up,
             stop: match rules.on_signal {
                 OnSignal::Withheld => stop.clone(),
                 OnSignal::Dropped => Stop::BY_DROP,

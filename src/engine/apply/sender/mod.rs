@@ -16,7 +16,7 @@
 //! | 1 | the IST barrier that is owed | the members |
 //! | 2 | the safe spelling | the procedure cache; the lease; attempts that do not wait |
 //! | 3 | blockers | blockers |
-//! | 4 | the procedure cache; the purge pause | a bounded wait |
+//! | 4 | the procedure cache; replication; the purge pause | a bounded wait |
 //! | 5 | the lease; a quiet moment, or a bounded wait; else blockers again | the purge pause; an eviction, up to five times |
 //! | 6 | the caller's last check, the fences, a signal | |
 //! | 7 | the statement; the other nodes | the IST barrier |
@@ -210,7 +210,7 @@ impl<'a> Sender<'_, 'a> {
     /// Keeps the clients' stored procedures from crashing a node after the next DDL.
     pub(crate) async fn protect_procedures(&mut self) -> Result<(), SendError> {
         let Some(at_risk) = Box::pin(self.nodes().turn_procedure_cache_off()).await? else { return Ok(()) };
-        if !self.nodes().mode.needs_consent {
+        if !self.nodes().must_ask(PROCEDURE_CRASH) {
             tracing::info!("{}", at_risk.warning());
             return Ok(());
         }

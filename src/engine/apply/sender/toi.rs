@@ -69,6 +69,9 @@ impl Sender<'_, '_> {
             if !locked.is_empty() {
                 self.protect_procedures().await?;
             }
+            if !locked.is_empty() || !request.is_own {
+                Box::pin(self.nodes().stop_replication(None)).await?;
+            }
             self.pause_purge().await;
             let (session, mut moment) =
                 self.open_session_and_lock(statement.number, &via, &locked, footprint.as_ref()).await?;

@@ -60,6 +60,7 @@ mod site;
 mod stale_rows;
 mod statistics;
 mod steps;
+pub(crate) mod table_watch;
 
 use std::time::Duration;
 

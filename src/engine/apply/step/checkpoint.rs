@@ -80,4 +80,5 @@ async fn wait_at_checkpoint(
 async fn run_due_upkeep(nodes: &mut Nodes) {
     upkeep::run_if_due(nodes).await;
     Box::pin(nodes.restore_procedure_cache_when_due()).await;
+    Box::pin(nodes.restart_replication(|_| true)).await;
 }

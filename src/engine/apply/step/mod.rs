@@ -8,6 +8,7 @@ pub(crate) mod incompatible_rows;
 pub(crate) mod key_fence;
 pub(crate) mod look;
 pub(crate) mod members;
+pub(crate) mod new_objects;
 pub(crate) mod old_snapshots;
 pub(crate) mod orphans;
 pub(crate) mod preflight;

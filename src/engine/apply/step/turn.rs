@@ -27,6 +27,8 @@ const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 const STANDSTILL: Duration = Duration::from_secs(120);
 /// How long a node may take from `wsrep_desync=OFF` to Synced.
 const SYNCED_WITHIN: Duration = Duration::from_secs(60);
+/// How long a balancer's monitor may take to see that `read_only` has changed.
+const MONITOR_WITHIN: Duration = Duration::from_secs(30);
 
 /// Takes nodes out of rotation for their statements and puts them back, and remembers their balancer state.
 #[derive(Default)]
@@ -45,7 +47,11 @@ impl Turns {
     pub(crate) async fn save_balancer_state(&mut self, cx: &Context<'_>, node: usize) -> Result<(), Fault> {
         let name = cx.nodes.name(node);
         if let Entry::Vacant(entry) = self.out.entry(name.clone()) {
-            let saved = cx.run.fleet.remember(&name).await.map_err(|error| {
+            let captured = async {
+                cx.run.fleet.check_enough_serve_without(&name).await?;
+                cx.run.fleet.capture(&name, cx.plan.read_only_standby_of(&name)).await
+            };
+            let saved = captured.await.map_err(|error| {
                 let kind = match error.trouble {
                     Trouble::Unreachable | Trouble::Forbidden => FaultKind::Unobservable,
                     _ => FaultKind::Refused,
@@ -67,6 +73,9 @@ impl Turns {
         }
         if let Some(standby) = read_only_standby(&cx.nodes, cx.plan, node) {
             set_read_only(&mut cx.nodes, &cx.run.reporter, standby, "OFF").await?;
+            // A balancer that goes by `read_only` learns of that at its monitor's next check. The drain reports one that does not.
+            let mut wait = Wait::new("the load balancers to see the writable standby", MONITOR_WITHIN, stop.clone());
+            while cx.run.fleet.capture(&name, None).await.is_err() && wait.pause(PROGRESS_INTERVAL).await.is_ok() {}
         }
         drain::drain(&cx.run, saved).await.map_err(|error| balancer_fault(&cx.run.reporter, error))?;
         let Some(emptied) = wait_until_empty(cx, node, saved, stop).await? else { return Ok(Answer::Cancelled) };
@@ -79,7 +88,12 @@ impl Turns {
         let Some(writer) = &cx.plan.writer else { return Ok(()) };
         let traffic =
             cx.run.fleet.traffic_with_retries().await.map_err(|error| balancer_fault(&cx.run.reporter, error))?;
-        if traffic.has_clients_of_writer(&cx.nodes.name(node), &writer.node) {
+        let name = cx.nodes.name(node);
+        // ProxySQL moves sessions back by itself, but those in a transaction must end it before `read_only` returns.
+        let has_transactions = writer.read_only_standby.as_ref() == Some(&name)
+            && cx.run.fleet.attached(&name).await.is_ok_and(|sessions| !sessions.is_empty())
+            && cx.run.fleet.capture(&name, None).await.is_ok();
+        if has_transactions || traffic.has_clients_of_writer(&name, &writer.node) {
             self.save_balancer_state(cx, node).await
         } else {
             Ok(())
@@ -328,7 +342,7 @@ async fn wait_until_empty(
 
 /// The standby with `read_only` that takes the writes during this node's turn.
 fn read_only_standby(nodes: &Nodes, plan: &Plan, node: usize) -> Option<usize> {
-    let standby = plan.writer.as_ref().filter(|writer| writer.node == nodes.name(node))?.read_only_standby.as_ref()?;
+    let standby = plan.read_only_standby_of(&nodes.name(node))?;
     plan.nodes.iter().position(|name| name == standby)
 }
 

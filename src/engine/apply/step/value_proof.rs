@@ -116,13 +116,15 @@ pub(crate) async fn ask_all_rows(nodes: &Nodes, before: &SessionSetup, sql: &str
 /// A session on the writer in which each query has a snapshot of its own, with all of the cluster's commits.
 pub(crate) async fn open_snapshot_session(nodes: &Nodes, before: &SessionSetup) -> Result<Session, ClusterError> {
     let mut session = nodes.writer_session().await?;
-    session
-        .query_all(&format!(
-            "SET SESSION wsrep_sync_wait = 1{before}; SET SESSION sql_select_limit = DEFAULT, sql_big_selects = 1, \
-             autocommit = 1; SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ"
-        ))
-        .await?;
+    session.query_all(&snapshot_session_sql(before)).await?;
     Ok(session)
+}
+
+pub(crate) fn snapshot_session_sql(before: &SessionSetup) -> String {
+    format!(
+        "SET SESSION wsrep_sync_wait = 1{before}; SET SESSION sql_select_limit = DEFAULT, sql_big_selects = 1, \
+         autocommit = 1; SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ"
+    )
 }
 
 /// Refuses to go on while rows keep coming past the triggers: no proof would last.

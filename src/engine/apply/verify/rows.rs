@@ -6,6 +6,7 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
 use super::indexes;
+use crate::cluster::facts::table_marks::TableIds;
 use crate::cluster::{Node, Session, Speed, compare_rows};
 use crate::engine::apply::context::Context;
 use crate::engine::runtime::signals::Signals;
@@ -67,7 +68,19 @@ pub(crate) async fn compare_fenced_tables(cx: &mut Context<'_>) -> Result<(), An
 }
 
 async fn before_done(cx: &mut Context<'_>, ending: &mut Ending, signals: &mut Signals) -> Vec<String> {
-    let tables: BTreeSet<&TableName> = cx.plan.statements.iter().flat_map(|statement| &statement.verify_rows).collect();
+    let mut tables = BTreeSet::from_iter(cx.plan.statements.iter().flat_map(|statement| &statement.verify_rows));
+    let mut exposed = Vec::new();
+    if cx.nodes.note_streaming().await {
+        exposed.extend(cx.plan.tables_with_triggers());
+        // A later statement may have dropped one.
+        if let Ok(observer) = cx.nodes.writer_observer().await
+            && let Ok(ids) = TableIds::read(observer).await
+        {
+            exposed.retain(|table| ids.of(table).is_some());
+        }
+        tracing::info!("A client may have used streaming replication under the run's triggers, so rows are compared.");
+    }
+    tables.extend(&exposed);
     if tables.is_empty() {
         return Vec::new();
     }

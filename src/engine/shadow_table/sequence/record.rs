@@ -9,7 +9,7 @@ use sha2::{Digest, Sha256};
 use super::foreign_keys::keys_of;
 use super::mirror::check_shape;
 use super::{Halt, Sequence, Site};
-use crate::cluster::ClusterError;
+use crate::cluster::{ClusterError, Session};
 use crate::engine::shadow_table::old_tables::exists;
 use crate::engine::shadow_table::own_triggers::{
     OwnTrigger, database_collation, list_application_triggers, record_own_triggers,
@@ -78,7 +78,7 @@ impl Sequence<'_> {
         let mut collations = BTreeMap::new();
         for ((table, record), triggers) in self.tables.iter().zip(copied).zip(&surroundings.triggers) {
             if TableRecord::read(site, &table.table).await? != record {
-                return Err(table_changed_halt(&table.table));
+                return Err(table_changed_fault(&table.table).into());
             }
             if !table.is_swap_back() {
                 check_shape(site, table, &table.shadow()).await?;
@@ -109,11 +109,11 @@ impl Sequence<'_> {
                 return Err(again(format!("Somebody has just changed the triggers of {}.", table.table)));
             }
             if digest(site, &table.shadow()).await? != *new {
-                return Err(table_changed_halt(&table.shadow()));
+                return Err(table_changed_fault(&table.shadow()).into());
             }
             let live = TableRecord::read(site, &table.table).await?;
             if live.digest != record.digest || !live.keys.is_subset(&record.keys) {
-                return Err(table_changed_halt(&table.table));
+                return Err(table_changed_fault(&table.table).into());
             }
         }
         Ok(())
@@ -216,9 +216,8 @@ fn first_unlike<'t>(one: &'t [OwnTrigger], other: &'t [OwnTrigger]) -> Option<&'
     other.get(alike).or(one.get(alike)).map(|trigger| trigger.name.as_str())
 }
 
-fn table_changed_halt(table: &TableName) -> Halt {
-    let text = format!("Somebody changed {table} during the copy. The copy would undo that, so it is dropped.");
-    Fault::of_copy(text).into()
+pub(crate) fn table_changed_fault(table: &TableName) -> Fault {
+    Fault::of_copy(format!("Somebody changed {table} during the copy. The copy would undo that, so it is dropped."))
 }
 
 /// Foreign keys as comparable texts. The server prints a column's name in the case of its definition.
@@ -227,7 +226,12 @@ fn comparable_link_texts<'l>(links: impl Iterator<Item = &'l Link>) -> BTreeSet<
 }
 
 async fn digest(site: &mut impl Site, table: &TableName) -> Result<String, ClusterError> {
-    let create = without_auto_increment(&show_create(site.writer().await?, table).await?);
+    definition_digest(site.writer().await?, table).await
+}
+
+/// The digest of a definition without its name, its counter and its foreign keys.
+pub(crate) async fn definition_digest(session: &mut Session, table: &TableName) -> Result<String, ClusterError> {
+    let create = without_auto_increment(&show_create(session, table).await?);
     let is_foreign_key = |line: &str| line.starts_with("  CONSTRAINT ") && line.contains(" FOREIGN KEY (");
     let lines = create.lines().skip(1).filter(|line| !is_foreign_key(line)).map(|line| line.trim_end_matches(','));
     // Moving a foreign key can change the order of the indexes.

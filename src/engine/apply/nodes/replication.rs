@@ -1,0 +1,152 @@
+//! Stops replication into the cluster around DDL in TOI and around the turn of the replicating node, and starts it again.
+//!
+//! TOI aborts an SQL thread that holds its table. The thread then ends without an error, and may skip a transaction at its
+//! next start (seen on 10.11.19). In a turn, the thread waits in its commit with the table open, so that the DDL never gets
+//! it. The I/O thread is left running.
+//!
+//! A thread is in the journal before it is stopped, so that the next run starts it if this process dies.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::Nodes;
+use crate::cluster::sql_threads::{self, SqlThread};
+use crate::cluster::{ClusterError, Session};
+use crate::engine::runtime::signals::Stop;
+use crate::engine::runtime::wait::Wait;
+use crate::plan::check::REPLICATION_STOPS;
+
+/// The time that a thread gets to fail on the first rows that meet the new schema.
+const TRIAL_TIME: Duration = Duration::from_millis(300);
+
+/// How many SQL threads ran on each node when the run began. A node without any is left out.
+pub(crate) type ThreadCounts = BTreeMap<String, u64>;
+
+impl Nodes {
+    /// Notes the threads that must run at the end, and takes over those that a killed process has left stopped.
+    pub(crate) async fn begin_replication_watch(&mut self) {
+        if let Err(error) = self.adopt_stopped_threads().await {
+            tracing::info!("It is unknown whether an earlier run has left replication stopped. {error}");
+        }
+        if self.threads_at_start.is_none() {
+            let counts = self.on_all(async |_, observer| sql_threads::count(observer).await).await;
+            let running = self.names().into_iter().zip(counts).map(|(name, count)| (name, count.unwrap_or(0)));
+            self.threads_at_start = Some(running.filter(|(_, count)| *count > 0).collect());
+        }
+    }
+
+    async fn adopt_stopped_threads(&mut self) -> Result<(), ClusterError> {
+        let listed = self.in_journal(async |journal| journal.stopped_sql_threads().await).await?;
+        for thread in &listed {
+            if let Some(node) = self.number_of(thread)
+                && thread.is_untouched(self.observer(node).await?).await?
+            {
+                self.stopped_threads.push(thread.clone());
+            }
+        }
+        if self.stopped_threads == listed { Ok(()) } else { self.journal_stopped_threads().await }
+    }
+
+    /// Stops the SQL threads of one node, or of all.
+    ///
+    /// # Errors
+    /// If one may still run, and the user has to be asked.
+    pub(crate) async fn stop_replication(&mut self, only: Option<usize>) -> Result<(), ClusterError> {
+        let look = async |node, observer: &mut Session| match only.is_none_or(|only| only == node) {
+            true => sql_threads::running(observer).await,
+            false => Ok(Vec::new()),
+        };
+        for (node, threads) in self.on_all(look).await.into_iter().enumerate() {
+            let Err(error) = async { self.stop_threads(node, threads?).await }.await else { continue };
+            let is_lasting = error.is_denied() || matches!(error, ClusterError::Unsupported(_));
+            let name = self.name(node);
+            if !self.must_ask(REPLICATION_STOPS) || self.mode.must_go_on && !is_lasting {
+                tracing::info!("Replication into {name} may go on during this DDL. {error}");
+            } else if is_lasting {
+                return Err(ClusterError::WouldHang(format!(
+                    "Node {name} replicates from another server, and DDL can make it lose a transaction. Its SQL thread \
+                     could not be stopped. {error} Run STOP SLAVE SQL_THREAD there for the time of the change."
+                )));
+            } else {
+                return Err(error);
+            }
+        }
+        Ok(())
+    }
+
+    async fn stop_threads(&mut self, node: usize, threads: Vec<SqlThread>) -> Result<(), ClusterError> {
+        for thread in threads {
+            self.stopped_threads.push(thread.clone());
+            let stopped = async {
+                self.journal_stopped_threads().await?;
+                self.observer(node).await?.query(&thread.stop_sql()).await
+            };
+            if let Err(error) = stopped.await {
+                // An account that may not stop the thread could not start it either.
+                self.stopped_threads.retain(|it| *it != thread || !error.is_denied());
+                return Err(error);
+            }
+        }
+        Ok(())
+    }
+
+    /// Starts the threads again that were stopped on the nodes for which `is_due` holds. Returns a sentence on each that
+    /// could not be started. It is tried again at the next call.
+    pub(crate) async fn restart_replication(&mut self, is_due: impl Fn(usize) -> bool) -> Vec<String> {
+        let (before, mut problems) = (self.stopped_threads.clone(), Vec::new());
+        for thread in &before {
+            let Some(node) = self.number_of(thread).filter(|node| is_due(*node)) else { continue };
+            // The node may not have applied the DDL yet.
+            let start = format!("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1; {}", thread.start_sql());
+            match async { self.observer(node).await?.query_all(&start).await }.await {
+                Ok(_) => self.stopped_threads.retain(|it| it != thread),
+                Err(error) => problems.push(format!(
+                    "Replication into {} is still stopped. Run `{}` there. {error}",
+                    thread.node,
+                    thread.start_sql()
+                )),
+            }
+        }
+        if self.stopped_threads != before
+            && let Err(error) = self.journal_stopped_threads().await
+        {
+            // An entry that stays is ignored, because its node has counted the start.
+            tracing::info!("The journal still lists an SQL thread as stopped. {error}");
+        }
+        problems
+    }
+
+    /// A sentence on each node that runs fewer SQL threads than at the start.
+    pub(crate) async fn describe_dead_replication(&mut self) -> Vec<String> {
+        let (expected, mut dead) = (self.threads_at_start.clone().unwrap_or_default(), Vec::new());
+        if !expected.is_empty() {
+            Wait::new("replication to go on", TRIAL_TIME, Stop::NEVER).sit_out().await;
+        }
+        for node in 0..self.len() {
+            let name = self.name(node);
+            let Some(threads) = expected.get(&name) else { continue };
+            let look = async {
+                let observer = self.observer(node).await?;
+                Ok::<_, ClusterError>((sql_threads::count(observer).await?, sql_threads::last_error(observer).await))
+            };
+            match look.await {
+                Ok((running, _)) if running >= *threads => {}
+                Ok((_, error)) => dead.push(format!(
+                    "Node {name} replicated from another server when the run began, and its SQL thread has stopped{}. \
+                     SHOW ALL SLAVES STATUS there says where.",
+                    error.map_or_else(String::new, |number| format!(" with error {number}"))
+                )),
+                Err(error) => dead.push(format!("It is unknown whether {name} still replicates. {error}")),
+            }
+        }
+        dead
+    }
+
+    fn number_of(&self, thread: &SqlThread) -> Option<usize> {
+        self.all.iter().position(|node| node.name == thread.node)
+    }
+
+    async fn journal_stopped_threads(&self) -> Result<(), ClusterError> {
+        self.in_journal(async |journal| journal.set_stopped_sql_threads(&self.stopped_threads).await).await
+    }
+}

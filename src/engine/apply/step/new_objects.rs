@@ -1,0 +1,121 @@
+//! Compares the tables and views that others have made during a roll.
+//!
+//! Each node runs CREATE TABLE .. LIKE and CREATE VIEW .. SELECT * against its own schema, and a rotation by RENAME takes a table
+//! away half-rolled. Such a table must be found before the conversion window closes, or its first row costs a node.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use sha2::{Digest, Sha256};
+
+use crate::cluster::facts::table_marks::TableIds;
+use crate::cluster::journal::Journal;
+use crate::cluster::{ClusterError, Session, agreement};
+use crate::engine::apply::context::Context;
+use crate::plan::Method;
+use crate::run::{Answer, Fault, FaultKind, Goal, State};
+use crate::sql::{TableName, without_secrets};
+use crate::text::shell_word;
+use crate::verify::{Difference, Scope};
+
+/// The name of the journal's list that holds the [`Listing`], for a resumed run.
+const LIST: &str = "objects-before-roll";
+
+#[derive(Serialize, Deserialize)]
+struct Listing {
+    run: String,
+    pass: usize,
+    /// The node that was asked. Each node has InnoDB ids of its own.
+    node: String,
+    marks: BTreeSet<u32>,
+}
+
+/// Before the first node changes.
+pub(crate) async fn list(cx: &mut Context<'_>) -> Result<(), ClusterError> {
+    if cx.pass.method() != Some(Method::Rsu) {
+        return Ok(());
+    }
+    let observer = cx.nodes.writer_observer().await?;
+    let (node, marks) = (observer.node().to_owned(), marks(observer).await?.into_values().collect());
+    let listing = json!(Listing { run: cx.run.id().to_owned(), pass: cx.pass.number, node, marks });
+    let replace = async |journal: &mut Journal| {
+        journal.delete_list(LIST).await?;
+        journal.append(LIST, 0, &listing).await
+    };
+    cx.nodes.in_journal(replace).await
+}
+
+/// Once all nodes have finished the roll, or have taken it back.
+pub(crate) async fn compare(cx: &mut Context<'_>, state: &State) -> Result<(), Answer> {
+    let is_level = state.all_hold(cx.pass.statements().len()) || state.goal != Goal::Forward && state.all_hold(0);
+    if cx.pass.method() != Some(Method::Rsu) || !is_level || cx.nodes.mode.must_go_on {
+        return Ok(());
+    }
+    let differences = differences(cx).await.unwrap_or_else(|error| {
+        cx.hint(format!(
+            "Tables that others made during the roll were not compared. `schema verify` does that. {error}"
+        ));
+        Vec::new()
+    });
+    if differences.is_empty() {
+        return Ok(());
+    }
+    let names = Vec::from_iter(differences.iter().map(|difference| shell_word(&difference.name))).join(" ");
+    let repairs = differences.iter().flat_map(|difference| &difference.repair);
+    let repairs = String::from_iter(repairs.map(|it| format!("\n    on {}: {}", it.node, without_secrets(&it.sql))));
+    let text = format!(
+        "The nodes differ in {names}, which somebody made during the roll. Each node took the definition that it had then. \
+         Drop it and make it again, or run these statements in RSU, as `schema verify {names}` shows. Then `schema resume` \
+         compares again.{repairs}"
+    );
+    if state.fault.is_some() {
+        // The last lines name only the first fault.
+        cx.hint(text.clone());
+    }
+    Err(Answer::Failed(Fault::new(FaultKind::Unknown, text)))
+}
+
+async fn differences(cx: &mut Context<'_>) -> Result<Vec<Difference>, ClusterError> {
+    let entry = cx.nodes.in_journal(async |journal| journal.last_entry(LIST).await).await?;
+    let listing = entry.and_then(|entry| Listing::deserialize(entry.body).ok());
+    let Some(listing) = listing.filter(|it| it.run == cx.run.id() && it.pass == cx.pass.number) else {
+        return Ok(Vec::new());
+    };
+    let node = cx.nodes.all.iter().position(|node| node.name == listing.node).unwrap_or(cx.nodes.writer);
+    let mut new = marks(cx.nodes.observer(node).await?).await?;
+    // The survey compares the roll's own tables.
+    let own = BTreeSet::from_iter(cx.pass.statements().into_iter().flat_map(|statement| &statement.effect.tables));
+    new.retain(|name, mark| {
+        !listing.marks.contains(mark) && !own.contains(name) && name.database != cx.nodes.speller.home()
+    });
+    let mut differences = Vec::new();
+    if !new.is_empty() {
+        let found = agreement(&cx.nodes.connector, &Scope::of_tables(new.into_keys().collect())).await;
+        if let Some((_, error)) = found.missing.into_iter().next() {
+            return Err(error);
+        }
+        differences = found.comparison.differences;
+    }
+    if differences.is_empty() {
+        cx.nodes.in_journal(async |journal| journal.delete_list(LIST).await).await?;
+    }
+    Ok(differences)
+}
+
+/// For each table and view of the application, a mark that changes when another object takes its name.
+async fn marks(session: &mut Session) -> Result<BTreeMap<TableName, u32>, ClusterError> {
+    // With only names selected, the server opens no table.
+    const NAMES: &str = "SELECT table_schema, table_name, '' FROM information_schema.tables; \
+        SELECT table_schema, table_name, MD5(view_definition) FROM information_schema.views WHERE table_schema <> 'sys'";
+    let (ids, mut marks) = (TableIds::read(session).await?, BTreeMap::new());
+    for row in session.query_all(NAMES).await?.iter().flat_map(|rows| rows.iter()) {
+        let name = TableName::new(row.get::<String>(0)?, row.get::<String>(1)?);
+        if Scope::default().has_database(&name.database) && !name.is_helper() {
+            let [a, b, c, d, ..] =
+                <[u8; 32]>::from(Sha256::digest(format!("{name} {:?} {}", ids.of(&name), row.get::<String>(2)?)));
+            marks.insert(name, u32::from_be_bytes([a, b, c, d]));
+        }
+    }
+    Ok(marks)
+}

@@ -1,0 +1,163 @@
+//! What others do to a table while it rolls or is copied.
+
+use galera_schema::sandbox::{Error, Options, Sandbox, Scoped, Shape};
+use mysql_async::prelude::Queryable;
+use nix::sys::signal::Signal;
+
+use super::ORDERS;
+use crate::folders::{assert_says, in_shop, value};
+use crate::resume::{Running, quick_config};
+use crate::shadow_table::{loaded, schema_under};
+use crate::support::{Test, all_caught_up, other_server, schema, shared};
+
+pub fn tests() -> Vec<Test> {
+    vec![
+        test!(Full, objects_made_during_a_roll_are_compared_before_the_window_closes),
+        test!(Full, a_waiting_copy_goes_when_its_table_is_emptied_or_altered),
+        test!(Full, a_waiting_copy_outlives_a_rebuild),
+        test!(Full, rows_are_compared_only_after_a_client_has_streamed),
+        test!(Full, triggers_ask_where_clients_draw_insert_ids),
+        test!(Full, a_node_that_cannot_be_drained_rules_the_roll_out),
+    ]
+}
+
+const WIDEN: &str = "ALTER TABLE orders MODIFY total BIGINT";
+
+/// A run that waits at its first hold.
+fn held(sandbox: &Sandbox, method: &str, before: &str) -> Running {
+    let arguments = ["apply", "--yes", "-D", "shop", "--method", method, "--hold-before", before, "-e", WIDEN];
+    let config = quick_config(sandbox);
+    let mut run = Running::start(config.path(), &arguments);
+    assert!(run.until("paused", 1));
+    run
+}
+
+/// Releases every hold.
+fn finish(sandbox: &Sandbox, mut run: Running) -> (i32, String) {
+    schema(sandbox, &["resume", "--yes"]);
+    while run.until("paused", 1) {
+        schema(sandbox, &["resume", "--yes"]);
+    }
+    let last = run.last_event().to_owned();
+    (run.end(), last)
+}
+
+async fn objects_made_during_a_roll_are_compared_before_the_window_closes() -> Result<(), Error> {
+    let sandbox = shared().await;
+    let node = &sandbox.nodes()[0];
+    // A difference that is older than the run is not the run's business.
+    loaded(&sandbox, "shop", &format!("{ORDERS}; CREATE TABLE rotated (a INT PRIMARY KEY); CREATE TABLE old (a INT)"))
+        .await;
+    node.execute("SET STATEMENT wsrep_on = OFF FOR ALTER TABLE shop.old ADD b INT").await?;
+    let mut run = held(&sandbox, "rsu", "node");
+    schema(&sandbox, &["resume", "--yes"]);
+    assert!(run.until("paused", 1));
+    node.execute_in("shop", "CREATE TABLE next LIKE orders; CREATE OR REPLACE TABLE rotated LIKE orders").await?;
+    // The list of what was there outlives the process.
+    run.signal(Signal::SIGKILL);
+    run.end();
+    let config = quick_config(&sandbox);
+    let mut run = Running::start(config.path(), &["resume", "--yes"]);
+    while run.until("paused", 1) {
+        schema(&sandbox, &["resume", "--yes"]);
+    }
+    let said = run.last_event().to_owned();
+    assert_eq!(run.end(), 7, "{said}");
+    assert!(said.contains("differ in shop.next shop.rotated,") && said.contains("MODIFY COLUMN `total`"), "{said}");
+    assert_ne!(value(&sandbox, "SELECT @@GLOBAL.slave_type_conversions").await?, "");
+
+    node.execute_in("shop", "DROP TABLE next, rotated").await?;
+    schema(&sandbox, &["resume", "--yes"]).expect_code(0);
+    assert_eq!(value(&sandbox, "SELECT @@GLOBAL.slave_type_conversions").await?, "");
+    Ok(())
+}
+
+async fn a_waiting_copy_goes_when_its_table_is_emptied_or_altered() -> Result<(), Error> {
+    let sandbox = shared().await;
+    let partitioned = format!(
+        "{ORDERS}; ALTER TABLE orders PARTITION BY RANGE (id) (PARTITION a VALUES LESS THAN (2000), PARTITION b VALUES LESS THAN (4000))"
+    );
+    for (job, id) in [
+        ("TRUNCATE orders", 1),
+        ("ALTER TABLE orders TRUNCATE PARTITION b", 2500),
+        ("ALTER TABLE orders ADD PARTITION (PARTITION c VALUES LESS THAN (9000))", 5000),
+    ] {
+        loaded(&sandbox, "shop", &partitioned).await;
+        let run = held(&sandbox, "shadow-table", "swap");
+        sandbox.nodes()[1].execute_in("shop", job).await?;
+        // Nobody releases the hold.
+        let (code, said) = run.end_with_reason();
+        assert!(code == 5 && said.contains("during the copy"), "{job}: {said}");
+        sandbox.nodes()[1].execute(&format!("INSERT INTO shop.orders VALUES ({id}, 7, 'y')")).await?;
+    }
+    Ok(())
+}
+
+async fn a_waiting_copy_outlives_a_rebuild() -> Result<(), Error> {
+    let sandbox = shared().await;
+    loaded(&sandbox, "shop", ORDERS).await;
+    let run = held(&sandbox, "shadow-table", "swap");
+    sandbox.nodes()[0].execute("OPTIMIZE TABLE shop.orders").await?;
+    // The watch looks once a second.
+    tokio::time::sleep(std::time::Duration::from_millis(2500)).await;
+    assert_eq!(finish(&sandbox, run).0, 0);
+    Ok(())
+}
+
+async fn rows_are_compared_only_after_a_client_has_streamed() -> Result<(), Error> {
+    let sandbox = shared().await;
+    for streams in [false, true] {
+        loaded(&sandbox, "shop", ORDERS).await;
+        let run = held(&sandbox, "shadow-table", "swap");
+        let mut job = sandbox.nodes()[0].connect().await?;
+        job.query_drop(format!(
+            "SET wsrep_trx_fragment_unit = 'rows', wsrep_trx_fragment_size = {}",
+            u8::from(streams)
+        ))
+        .await
+        .unwrap();
+        job.query_drop("INSERT INTO shop.orders SELECT seq, 1, 'job' FROM shop.seq_9000_to_9009").await.unwrap();
+        job.disconnect().await.unwrap();
+        all_caught_up(&sandbox).await;
+        let (code, said) = finish(&sandbox, run);
+        assert_eq!((code, said.contains(r#""rows_compared":["shop.orders"]"#)), (0, streams), "{said}");
+    }
+    // The next test's run must not take this for a client that still streams.
+    tokio::time::sleep(std::time::Duration::from_secs(3)).await;
+    Ok(())
+}
+
+async fn triggers_ask_where_clients_draw_insert_ids() -> Result<(), Error> {
+    let (shapes, extra_my_cnf) = (vec![Shape::NoBalancer], "performance_schema = ON\n".to_owned());
+    let options = Options { nodes: 2, shapes, extra_my_cnf, server_dir: other_server(), ..Options::default() };
+    let sandbox = Scoped::up("insert-ids", &options).await?;
+    loaded(&sandbox, "shop", ORDERS).await;
+    let copy = ["--method", "shadow-table", "-e", WIDEN];
+    let run = |words: &[&str]| in_shop(&sandbox, &[words, &copy].concat());
+    assert_says(&run(&["plan", "-v"]).expect_code(0), &["LAST_INSERT_ID(expr)"]);
+    sandbox.nodes()[1].execute_in("shop", "UPDATE orders SET total = LAST_INSERT_ID(total + 1) WHERE id = 1").await?;
+    assert_says(&run(&["apply", "--yes"]).expect_code(3), &["Seen lately", "--accept insert-id-lost"]);
+    run(&["apply", "--yes", "--accept", "insert-id-lost"]).expect_code(0);
+    Ok(())
+}
+
+async fn a_node_that_cannot_be_drained_rules_the_roll_out() -> Result<(), Error> {
+    let options = Options { server_dir: other_server(), ..Options::default() };
+    let sandbox = Scoped::up("last-server", &options).await?;
+    loaded(&sandbox, "shop", ORDERS).await;
+    // A backend for reports, in which n3 stands alone.
+    let haproxy = sandbox.haproxy().unwrap();
+    let reports = format!("\nbackend reports\n  mode tcp\n  server n3 127.0.0.1:{}\n", sandbox.nodes()[2].port());
+    std::fs::write(haproxy.config(), std::fs::read_to_string(haproxy.config()).unwrap() + &reports).unwrap();
+    haproxy.stop().await?;
+    haproxy.start().await?;
+    let toml = std::fs::read_to_string(sandbox.schema_toml()).unwrap();
+    std::fs::write(sandbox.schema_toml(), toml.replace(r#"backend = "galera""#, r#"backend = ["galera", "reports"]"#)).unwrap();
+    haproxy.wait_up(sandbox.nodes(), std::time::Duration::from_secs(30)).await?;
+
+    let index = ["apply", "--yes", "-D", "shop", "-e", "ALTER TABLE orders ADD KEY (note)"];
+    let roll = schema(&sandbox, &[&index[..], &["--method", "rsu"]].concat()).expect_code(3);
+    assert_says(&roll, &["A roll would stop at node n3", "last server of backend reports"]);
+    assert_says(&schema_under(&sandbox, "max_stall = '1ms'", &index).expect_code(0), &["swapped"]);
+    Ok(())
+}

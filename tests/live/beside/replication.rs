@@ -1,0 +1,186 @@
+//! One node replicates from a server outside the cluster, which commits 100 transactions a second.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use galera_schema::sandbox::workload::Dice;
+use galera_schema::sandbox::{Error, Node, Options, Scoped, Shape};
+use mysql_async::prelude::Queryable;
+use nix::sys::signal::Signal;
+use tokio::task::JoinHandle;
+
+use super::ORDERS;
+use crate::folders::{assert_says, in_shop};
+use crate::resume::{Running, quick_config};
+use crate::shadow_table::loaded;
+use crate::sites::backup::{change_master, end_of_log};
+use crate::sites::site;
+use crate::support::{Test, all_caught_up, other_server, program, schema, until};
+
+pub fn tests() -> Vec<Test> {
+    vec![
+        test!(Full, outlives_a_dozen_drawn_changes),
+        test!(Search, outlives_a_hundred_drawn_changes).within(Duration::from_secs(900)),
+        test!(Full, is_started_again_after_a_kill_and_never_ends_silently),
+    ]
+}
+
+struct Replicating {
+    cluster: Scoped,
+    source: Scoped,
+    stop: Arc<AtomicBool>,
+    bookings: JoinHandle<()>,
+}
+
+impl Replicating {
+    async fn up(by_gtid: bool) -> Self {
+        let extra_my_cnf = "server_id = 77\nwsrep_gtid_domain_id = 77\ngtid_domain_id = 78\n".to_owned();
+        let shapes = vec![Shape::NoBalancer];
+        let options = Options { nodes: 1, shapes, extra_my_cnf, server_dir: other_server(), ..Options::default() };
+        let (cluster, source) = tokio::join!(site(&[]), Scoped::up("source", &options));
+        let source = source.unwrap();
+        tokio::join!(loaded(&cluster, "shop", ORDERS), loaded(&source, "shop", ORDERS));
+        let (origin, replica) = (&source.nodes()[0], &cluster.nodes()[1]);
+        let (file, offset) = end_of_log(origin).await;
+        let mut position = format!("MASTER_LOG_FILE = '{file}', MASTER_LOG_POS = {offset}, MASTER_USE_GTID = no");
+        if by_gtid {
+            let gtids = origin.value("SELECT @@gtid_binlog_pos").await.unwrap().unwrap();
+            replica.execute(&format!("SET GLOBAL gtid_slave_pos = CONCAT(@@gtid_binlog_pos, ',{gtids}')")).await.unwrap();
+            position = "MASTER_USE_GTID = slave_pos".to_owned();
+        }
+        replica.execute(&change_master(&source, origin, &position)).await.unwrap();
+        let stop = Arc::new(AtomicBool::new(false));
+        let bookings = tokio::spawn(book(origin.clone(), Arc::clone(&stop)));
+        Self { cluster, source, stop, bookings }
+    }
+
+    fn replica(&self) -> &Node {
+        &self.cluster.nodes()[1]
+    }
+
+    async fn runs(&self) -> bool {
+        self.replica().status("Slaves_running").await.unwrap().as_deref() == Some("1")
+    }
+
+    async fn ends_equal(self) -> Result<(), Error> {
+        self.stop.store(true, Ordering::Relaxed);
+        self.bookings.await.unwrap();
+        let origin = &self.source.nodes()[0];
+        let (file, offset) = end_of_log(origin).await;
+        let wait = format!("SELECT MASTER_POS_WAIT('{file}', {offset}, 20) >= 0");
+        assert_eq!(self.cluster.nodes()[1].value(&wait).await?.as_deref(), Some("1"));
+        all_caught_up(&self.cluster).await;
+        let rows =
+            "SELECT CONCAT_WS(' ', COUNT(*), SUM(total), SUM(CRC32(CONCAT_WS(' ', id, total, note)))) FROM shop.orders";
+        let expected = origin.value(rows).await?;
+        eprintln!("The source and all nodes have {expected:?}.");
+        for node in self.cluster.nodes() {
+            assert_eq!(node.value(rows).await?, expected, "{}", node.name());
+        }
+        Ok(())
+    }
+}
+
+async fn book(source: Node, stop: Arc<AtomicBool>) {
+    let (mut client, mut pace) = (source.connect().await.unwrap(), tokio::time::interval(Duration::from_millis(10)));
+    for n in (1..).take_while(|_| !stop.load(Ordering::Relaxed)) {
+        pace.tick().await;
+        let (old, new) = (n % 3000 + 1, 100_000 + n);
+        let booking = format!(
+            "BEGIN; UPDATE shop.orders SET total = total + 1 WHERE id = {old}; INSERT INTO shop.orders VALUES ({new}, 0, 'x'); COMMIT"
+        );
+        client.query_drop(booking).await.unwrap();
+    }
+    client.disconnect().await.unwrap();
+}
+
+async fn outlives_a_dozen_drawn_changes() -> Result<(), Error> {
+    drawn_changes(12, 1).await
+}
+
+async fn outlives_a_hundred_drawn_changes() -> Result<(), Error> {
+    let seed = std::env::var("SCHEMA_SEARCH_SEED").map_or(2, |seed| seed.parse().unwrap());
+    drawn_changes(50, seed).await?;
+    drawn_changes(50, seed + 1).await
+}
+
+/// An even seed replicates by GTID.
+async fn drawn_changes(count: usize, seed: u64) -> Result<(), Error> {
+    // Each pair leaves the table as the source has it.
+    const PAIRS: [[&str; 2]; 6] = [
+        ["ALTER TABLE orders ADD extra INT", "ALTER TABLE orders DROP extra"],
+        ["CREATE INDEX by_note ON orders (note)", "DROP INDEX by_note ON orders"],
+        ["ALTER TABLE orders ALTER total SET DEFAULT 1", "ALTER TABLE orders FORCE"],
+        ["ALTER TABLE orders COMMENT 'a'; ALTER TABLE orders COMMENT 'b'", "OPTIMIZE TABLE orders"],
+        ["CREATE TABLE child (id INT PRIMARY KEY, FOREIGN KEY (id) REFERENCES orders (id))", "DROP TABLE child"],
+        ["CREATE TRIGGER idle BEFORE INSERT ON orders FOR EACH ROW DO 0", "DROP TRIGGER idle"],
+    ];
+    let (site, mut dice) = (Replicating::up(seed.is_multiple_of(2)).await, Dice(seed));
+    let config = quick_config(&site.cluster);
+    for _ in 0..count / 2 {
+        for sql in dice.one_of(&PAIRS) {
+            let mut command = program();
+            command.arg("--config").arg(config.path());
+            let accept = ["--yes", "--accept", "data-loss"];
+            let rolls = ["INDEX", "FORCE"].iter().any(|word| sql.contains(word)) && dice.percent(60);
+            if !rolls && dice.percent(30) {
+                command.arg("migrate").args(accept).args(["--", "mariadb", "-h{host}", "-P{port}", "shop", "-e", sql]);
+                command.env("MYSQL_HOME", site.cluster.nodes()[0].client_home());
+            } else {
+                command.arg("apply").args(accept).args(["-D", "shop", "-e", sql]);
+                command.args(["--method", if rolls { "rsu" } else { "auto" }]);
+            }
+            let ran = tokio::process::Command::from(command).output().await.unwrap();
+            crate::support::Ran::from(ran).expect_code(0);
+            assert!(site.runs().await, "after {sql}");
+        }
+    }
+    site.ends_equal().await
+}
+
+async fn is_started_again_after_a_kill_and_never_ends_silently() -> Result<(), Error> {
+    let site = Replicating::up(false).await;
+    let (cluster, config) = (&site.cluster, quick_config(&site.cluster));
+    let add = |name: &str| format!("ALTER TABLE shop.orders ADD {name} INT");
+    let mut run = Running::in_step(config.path(), &["apply", "--yes", "-e", &add("a")]);
+    while !run.last_event().contains("toi_sent") && site.runs().await {
+        assert!(run.next_event());
+        until("the run stands", async || run.stands_still()).await;
+    }
+    run.signal(Signal::SIGKILL);
+    run.end();
+    assert!(!site.runs().await);
+    until("status names it", async || schema(cluster, &["status"]).stdout.contains("has left replication into n2"))
+        .await;
+    schema(cluster, &["resume", "--yes"]).expect_code(0);
+    assert!(site.runs().await);
+
+    // Somebody else stops the thread. The run neither starts it nor ends with 0.
+    let mut run =
+        Running::in_step(config.path(), &["apply", "--yes", "-e", "UPDATE shop.orders SET id = id WHERE id = 1"]);
+    assert!(run.until("rows_started", 1));
+    site.replica().execute("STOP SLAVE SQL_THREAD").await?;
+    run.let_go();
+    let (code, said) = run.end_with_reason();
+    assert!(code == 6 && said.contains("its SQL thread has stopped"), "{said}");
+    schema(cluster, &["resume", "--yes"]).expect_code(6);
+    site.replica().execute("START SLAVE").await?;
+    schema(cluster, &["resume", "--yes"]).expect_code(0);
+
+    // An account that cannot stop the thread is asked.
+    let account = "CREATE USER plain@'127.0.0.1' IDENTIFIED BY 'plain'; GRANT ALL ON shop.* TO plain@'127.0.0.1'; \
+        GRANT ALL ON galera_schema.* TO plain@'127.0.0.1'; GRANT PROCESS, SELECT ON *.* TO plain@'127.0.0.1'";
+    site.replica().execute(account).await?;
+    all_caught_up(cluster).await;
+    let password = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&password, "plain").unwrap();
+    let create = ["apply", "--yes", "-e", "CREATE TABLE other (id INT PRIMARY KEY)"];
+    let create = [&create[..], &["--user", "plain", "--password-file", password.path().to_str().unwrap()]].concat();
+    assert_says(
+        &in_shop(cluster, &create).expect_code(3),
+        &["GRANT REPLICATION SLAVE ADMIN", "--accept replication-stops"],
+    );
+    in_shop(cluster, &[&create[..], &["--accept", "replication-stops"]].concat()).expect_code(0);
+    site.ends_equal().await
+}
