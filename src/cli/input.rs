@@ -25,6 +25,10 @@ impl InputArgs {
         self.files.iter().find(|path| path.is_dir()).map(PathBuf::as_path)
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.files.is_empty() && self.execute.is_empty()
+    }
+
     /// The same input, with each file replaced by the one beside it that undoes it, where there is one.
     pub(super) fn with_down_files(&self) -> Self {
         let files = self.files.iter().map(|path| down_file(path).unwrap_or_else(|| path.clone()));
@@ -34,7 +38,7 @@ impl InputArgs {
     /// Reads everything. Files whose names define an order are sorted in that order, as `lint` has them; a shell puts
     /// `V10__x.sql` before `V9__x.sql`.
     pub(super) fn read(&self) -> Result<Vec<Text>, Failure> {
-        if self.files.is_empty() && self.execute.is_empty() {
+        if self.is_empty() {
             return Err(Failure::usage(
                 "Name a file with statements, `-` for standard input, or give them with -e SQL.",
             ));

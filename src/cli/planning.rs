@@ -146,6 +146,11 @@ impl RequestArgs {
         })
     }
 
+    /// Whether neither statements nor a declarative schema are given.
+    pub(super) fn names_nothing(&self) -> bool {
+        self.to.is_none() && self.input.is_empty()
+    }
+
     /// The declarative schema of `--to`.
     pub(super) fn wanted_schema(&self) -> Result<Option<Folder>, Failure> {
         self.to

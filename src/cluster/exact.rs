@@ -1,7 +1,7 @@
 //! The exact definition of a table, for everything that writes SQL from it.
 //!
 //! SHOW CREATE TABLE prints `?` for a character of four bytes in a default or a member, raw bytes for a binary default,
-//! and six digits of a FLOAT. Those values are read from the table itself. Expressions are printed exactly.
+//! six digits of a FLOAT, and no REF_SYSTEM_ID of a geometry. Those values are read from the table itself. Expressions are printed exactly.
 
 use super::{ClusterError, Session, quote_name, quote_text, snapshot};
 use crate::ddl::ast::{BaseType, Body, ColumnDef, DefaultValue};
@@ -16,7 +16,8 @@ const LOSSY_CHARACTERS: [char; 2] = ['?', char::REPLACEMENT_CHARACTER];
 
 /// Whether [`exact_table`] has anything to ask about this text.
 pub(crate) fn may_be_inexact(printed: &str) -> bool {
-    printed.contains(LOSSY_CHARACTERS) || printed.contains("` float ")
+    const TYPES: [&str; 6] = ["` float ", "` point", "` linestring", "` polygon", "` multi", "` geometry"];
+    printed.contains(LOSSY_CHARACTERS) || TYPES.iter().any(|name| printed.contains(name))
 }
 
 /// A snapshot with exact tables. The fingerprints of plans and runs are those of a plain [`snapshot()`].
@@ -71,6 +72,13 @@ async fn corrected(session: &mut Session, table: &TableName, printed: &str) -> R
                 edits.push((member.span.range(), exact_enum_or_set_member(session, table, column, place).await?));
             }
         }
+        if column.data_type.name.is_geometry()
+            && let Some(srid) = declared_srid(session, table, column).await?
+        {
+            let type_start = column.name.span.end as usize + 1;
+            let type_end = type_start + printed[type_start..].bytes().take_while(u8::is_ascii_alphabetic).count();
+            edits.push((type_end..type_end, format!(" REF_SYSTEM_ID={srid}")));
+        }
         if let Some(DefaultValue::Literal(literal)) = &column.default
             && let Some(exact) = default_of(session, table, column, literal.span.of(printed)).await?
         {
@@ -78,6 +86,17 @@ async fn corrected(session: &mut Session, table: &TableName, printed: &str) -> R
         }
     }
     Ok(spliced(printed, edits))
+}
+
+async fn declared_srid(
+    session: &mut Session,
+    table: &TableName,
+    column: &ColumnDef,
+) -> Result<Option<u32>, ClusterError> {
+    const SRID: &str = "SELECT srid FROM information_schema.geometry_columns WHERE f_table_schema = ? AND f_table_name = ? AND \
+                        g_geometry_column = ? AND srid <> 0";
+    let srid = session.query_with(SRID, (&table.database, &table.table, &column.name.value)).await?.scalar::<i64>()?;
+    Ok(srid.and_then(|srid| u32::try_from(srid).ok()))
 }
 
 async fn exact_enum_or_set_member(

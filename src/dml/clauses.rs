@@ -28,7 +28,8 @@ impl Head {
     pub(crate) fn read(sql: &str, dialect: Dialect) -> Option<Self> {
         let mut tokens = Lexer::new(sql, dialect).significant();
         let verb = Verb::of_word(tokens.next()?.text(sql))?;
-        let mut rest = tokens.skip_while(|token| token.is_any(sql, MODIFIERS));
+        let of_history = usize::from(verb == Verb::Delete && super::DeleteHistory::read(sql, dialect).is_some());
+        let mut rest = tokens.skip(of_history).skip_while(|token| token.is_any(sql, MODIFIERS));
         let mut name = ident(rest.next()?, sql, dialect)?;
         let (mut database, mut next) = (None, rest.next());
         if next.is_some_and(|token| token.is_punct(b'.')) {

@@ -17,6 +17,7 @@ mod clauses;
 mod fails_alike;
 mod grouped_joins;
 mod groupings;
+mod history;
 mod matched_rows;
 mod own_children;
 pub(crate) mod parser;
@@ -40,6 +41,7 @@ pub(crate) use clauses::{
 pub(crate) use fails_alike::rows_that_may_fail;
 pub use grouped_joins::GroupedJoin;
 pub(crate) use grouped_joins::grouped_joins;
+pub(crate) use history::DeleteHistory;
 pub use matched_rows::MatchedRows;
 pub(crate) use matched_rows::{deletes_only_listed, unique_handovers};
 pub(crate) use own_children::reads_of_own_children;

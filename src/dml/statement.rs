@@ -9,6 +9,7 @@ use super::allowed::WhyNotDivisible;
 use super::chunkable::{Divisible, divisible};
 use super::parser::{Name, name, targets};
 use super::tree::{HasColumn, Joined, Target, Tree};
+use super::history::DeleteHistory;
 use crate::ddl::model::same_name;
 use crate::sql::{Dialect, Function, abridged, tokens};
 
@@ -106,6 +107,20 @@ pub(crate) fn change_among(sql: &str, dialect: Dialect, has_column: HasColumn<'_
             named: Vec::new(),
             divisible: Err("it sets a sequence"),
             lists: true,
+            fills: Vec::new(),
+            settles: false,
+            needs_session: SessionUse::of(sql, dialect).needs_session(),
+        });
+    }
+    if let Some(history) = DeleteHistory::read(sql, dialect) {
+        let name = history.table(dialect)?;
+        return Some(Change {
+            verb: Verb::Delete,
+            changed: vec![name.clone()],
+            targets: Vec::new(),
+            named: vec![name],
+            divisible: Err("DELETE HISTORY takes the versions that one statement has replaced only together"),
+            lists: false,
             fills: Vec::new(),
             settles: false,
             needs_session: SessionUse::of(sql, dialect).needs_session(),

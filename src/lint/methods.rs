@@ -4,6 +4,7 @@ use std::cell::LazyCell;
 use std::collections::BTreeMap;
 
 use super::{By, Finding, ParsedFile, Problem, Unit};
+use crate::reason_code::ReasonCode;
 use crate::migration::{Direction, MigrationFile, Text};
 use crate::plan::facts::TableFacts;
 use crate::plan::{Analyzer, Keeping, Method, Plan, PlannedStatement, Situation, build};
@@ -16,6 +17,8 @@ const PLACEHOLDER_DATABASE: &str = "galera_schema_unnamed";
 
 /// Without the table's definition there is no plan.
 const NO_PLAN_HELP: &str = "`schema apply` rolls it node by node or takes a shadow table; `schema plan` says which.";
+
+const REFUSES: &str = "`schema apply` refuses it as it is";
 
 /// Adds the method to the help of each finding about a stall.
 pub(super) fn add_method_to_help(source: MigrationFile<'_>, file: &ParsedFile<'_>, findings: &mut [Finding]) {
@@ -34,6 +37,8 @@ pub(super) fn add_method_to_help(source: MigrationFile<'_>, file: &ParsedFile<'_
             None => continue,
         };
         finding.help = Some(match finding.help.take() {
+            // A rule that recommends `schema apply` does not know that it refuses this statement.
+            Some(help) if help.contains("`schema apply`") && sentence.starts_with(REFUSES) => sentence,
             // The colon introduces the statement that is shown after the help.
             Some(help) if help.ends_with(':') => format!("{sentence} {help}"),
             Some(help) => format!("{help} {sentence}"),
@@ -76,7 +81,10 @@ fn method_sentence(plan: &Plan, unit: &Unit<'_>) -> Option<String> {
     let parts = Vec::from_iter(plan.statements.iter().filter(is_part));
     if let Some(refused) = parts.iter().find(|part| part.method() == Method::Refuse) {
         return Some(match refused.open.as_slice() {
-            [] => "`schema apply` refuses it as it is; `schema plan` says why.".to_owned(),
+            [] => match refused.alternatives.iter().find(|advice| advice.is(ReasonCode::Split)) {
+                Some(advice) => format!("{REFUSES}. {}", advice.text),
+                None => format!("{REFUSES}; `schema plan` says why."),
+            },
             codes => format!("`schema apply` runs it only with `--accept {}`.", codes.join(",")),
         });
     }

@@ -8,7 +8,7 @@ use super::estimate::backfill_seconds;
 use super::estimate::work::WorkKind;
 use super::facts::{TableFacts, TableName};
 use super::files::planned::PlannedFiles;
-use super::method::alternatives::why_not_online;
+use super::method::alternatives::{convert_engine_first, why_not_online};
 use super::rewrite::deterministic::runs_triggers;
 use super::shadow_table::estimate::add_cut_over_stalls;
 use super::shadow_table::keep_old;
@@ -250,6 +250,7 @@ fn alternatives(analysis: &Analysis, decision: &Decision, fits: bool, situation:
         let facts = analysis.effect.tables.first().and_then(|table| situation.sizes.get(table));
         let suits_pt_osc = !analysis.has_triggers(situation.sizes) && facts.is_none_or(|it| it.referred_by.is_empty());
         alternatives.splice(0..0, others.filter(|it| suits_pt_osc || !it.is(ReasonCode::UseCopyTool)).cloned());
+        alternatives.splice(0..0, convert_engine_first(analysis));
     } else if matches!(decision.method, Method::ShadowColumn | Method::ShadowTable) {
         // Still suggest appending the ENUM or SET members instead: that is much faster than a backfill.
         alternatives.extend(others.filter(|other| other.is(ReasonCode::AppendMembers)).cloned());

@@ -44,6 +44,7 @@ pub use analyze::named_objects::{Named, UnqualifiedName};
 pub use analyze::role::{StatementRole, limits, role};
 pub(crate) use analyze::role::{side_effect, time_limit_override_offset};
 pub use analyze::row_origin::Rows;
+pub(crate) use analyze::session_variables::{InCopy, SESSION_VARIABLES, SessionVariable};
 pub use analyze::texts::Analyzer;
 pub(crate) use analyze::texts::{named_in_plan, reanalyze};
 pub(crate) use analyze::time_zone::{UTC_OFFSETS, zones_differ};

@@ -659,6 +659,9 @@ pub struct Deletion {
     pub table: TableName,
     /// The statement has no condition, so it empties the table.
     pub all: bool,
+    /// It is a DELETE HISTORY, so the current rows stay.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub of_history: bool,
     /// How many rows it would remove now; `None` where they could not be counted.
     pub rows: Option<u64>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -159,19 +159,19 @@ impl<'a> Pieces<'a> {
         let mut count = 0_usize;
         while let Some(token) = lexer.next() {
             let span = token.span.range();
-            if semicolon {
-                if token.is_punct(b';') {
-                    if blocks.is_open() {
-                        blocks.semicolon();
-                    } else if !lexer.in_executable_comment() {
-                        return StatementEnd { end, unfinished: false, first };
-                    }
-                }
-            } else if let Some(at) = self.delimiter_in(text, token) {
+            // Between two other delimiters the server itself ends a whole statement at `;`.
+            if let Some(at) = (!semicolon).then(|| self.delimiter_in(text, token)).flatten() {
                 // It may be glued to a word: `END$$`.
                 let glued = at > span.start;
                 let first = first.or(glued.then_some(token));
                 return StatementEnd { end: if glued { at } else { end }, unfinished: false, first };
+            }
+            if token.is_punct(b';') {
+                if blocks.is_open() {
+                    blocks.semicolon();
+                } else if !lexer.in_executable_comment() {
+                    return StatementEnd { end, unfinished: false, first };
+                }
             }
             match token.kind {
                 TokenKind::Comment => continue,
@@ -179,7 +179,7 @@ impl<'a> Pieces<'a> {
                     end = span.end;
                     continue;
                 }
-                TokenKind::Word if semicolon && !blocks.is_simple() => blocks.word(&text[span.clone()]),
+                TokenKind::Word if !blocks.is_simple() => blocks.word(&text[span.clone()]),
                 TokenKind::Punct(b';') => {}
                 TokenKind::Punct(b'\\') if client::is_terminator(&text[span.start..]) => {
                     return StatementEnd { end, unfinished: false, first };
@@ -261,6 +261,9 @@ impl<'a> Iterator for Pieces<'a> {
         if rest.starts_with(&self.delimiter) {
             return Some(self.piece(self.delimiter.len(), Content::Delimiter));
         }
+        if rest.starts_with(';') {
+            return Some(self.piece(1, Content::Delimiter));
+        }
         if client::is_terminator(rest) {
             return Some(self.piece(2, Content::Delimiter));
         }
@@ -322,9 +325,9 @@ mod tests {
             "DELIMITER $$\nCREATE PROCEDURE p() BEGIN a; END$$\ndelimiter ;\nb;c",
             &["CREATE PROCEDURE p() BEGIN a; END", "b", "c"],
         );
-        check("delimiter //\na; b //c// delimiter ;\nd;e", &["a; b", "c", "d", "e"]);
+        check("delimiter //\na; b //c// delimiter ;\nd;e", &["a", "b", "c", "d", "e"]);
         check("DELIMITER |\na|b\n|", &["a", "b"]);
-        check("DELIMITER\n$$\na; b $$\nDELIMITER ;\nc;", &["a; b", "c"]);
+        check("DELIMITER\n$$\na; b $$\nDELIMITER ;\nc;", &["a", "b", "c"]);
     }
 
     #[test]

@@ -42,9 +42,14 @@ impl Ignored {
     /// Gives each wanted table whose partitions rotate the list that it has today. Both schemas are as a server has printed them.
     pub(crate) fn keep_partitions(&self, present: &Schema, wanted: &mut Schema) {
         let rotates = |name: &str| self.partitions.iter().any(|pattern| matches(pattern, name));
-        for (object, wanted) in wanted.iter_mut().filter(|(it, _)| it.kind == ObjectKind::Table && rotates(&it.name)) {
-            let list = |sql: &str| sql.find("\n(PARTITION ").or_else(|| sql.find("\nPARTITIONS "));
-            let scheme = |sql: &str| Some(sql.get(sql.find(" PARTITION BY ")?..list(sql)?)?.to_owned());
+        let list = |sql: &str| sql.find("\n(PARTITION ").or_else(|| sql.find("\nPARTITIONS "));
+        let scheme = |sql: &str| Some(sql.get(sql.find(" PARTITION BY ")?..list(sql)?)?.to_owned());
+        // With AUTO the server adds history partitions by itself.
+        let is_auto = |sql: &str| scheme(sql).is_some_and(|it| it.contains(" SYSTEM_TIME") && it.contains(" AUTO"));
+        for (object, wanted) in wanted.iter_mut().filter(|(it, _)| it.kind == ObjectKind::Table) {
+            if !rotates(&object.name) && !is_auto(&wanted.sql) {
+                continue;
+            }
             let Some(present) = present.get(object).map(|it| &it.sql).filter(|it| scheme(it) == scheme(&wanted.sql))
             else {
                 continue;

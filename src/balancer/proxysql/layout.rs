@@ -311,7 +311,13 @@ impl Tables {
     ///
     /// A monitor keeps a desynced node in the offline group, whatever its `read_only`. One that `is_read_only` is left there
     /// until the monitor's next check.
-    pub(super) fn runtime_for_return(&self, found: &Tables, node: Server<'_>, given: &Given, is_read_only: bool) -> Vec<ServerRow> {
+    pub(super) fn runtime_for_return(
+        &self,
+        found: &Tables,
+        node: Server<'_>,
+        given: &Given,
+        is_read_only: bool,
+    ) -> Vec<ServerRow> {
         let repair = |row: ServerRow| {
             if row.server() == node { self.restored_row(&row, &found.runtime, given) } else { row }
         };
@@ -325,10 +331,13 @@ impl Tables {
             let heirs = image.iter().filter(|row| is_writer(row) && !was_writer(row.server()));
             let heir = heirs.min_by_key(|row| row.rank()).filter(|_| was_writer(node)).cloned();
             if let Some(own) = own_in(&image, group.offline).filter(|_| !is_read_only) {
-                let places = if heir.is_some() { found.places_as_backup(group, node) } else { found.places_in(group, node) };
+                let places =
+                    if heir.is_some() { found.places_as_backup(group, node) } else { found.places_in(group, node) };
                 found.place(&mut image, group, &own, places);
             }
-            if let Some((heir, own)) = heir.zip(own_in(&image, group.backup)).filter(|(heir, own)| own.rank() > heir.rank()) {
+            if let Some((heir, own)) =
+                heir.zip(own_in(&image, group.backup)).filter(|(heir, own)| own.rank() > heir.rank())
+            {
                 found.place(&mut image, group, &own, found.places_in(group, node));
                 found.place(&mut image, group, &heir, found.places_as_backup(group, heir.server()));
             }
@@ -340,9 +349,11 @@ impl Tables {
     /// unless somebody has changed the server's since.
     fn place(&self, image: &mut Vec<ServerRow>, group: &GaleraGroup, row: &ServerRow, places: Vec<(u32, String)>) {
         let server = row.server();
-        let (now, others): (Vec<_>, _) = image.drain(..).partition(|it| it.server() == server && group.has(it.hostgroup));
+        let (now, others): (Vec<_>, _) =
+            image.drain(..).partition(|it| it.server() == server && group.has(it.hostgroup));
         *image = others;
-        let is_edited = now.iter().any(|it| self.runtime_rows_of(server).all(|was| was.attributes() != it.attributes()));
+        let is_edited =
+            now.iter().any(|it| self.runtime_rows_of(server).all(|was| was.attributes() != it.attributes()));
         for (hostgroup, status) in places {
             let was = self.runtime_rows_of(server).find(|it| it.hostgroup == hostgroup).filter(|_| !is_edited);
             let base = was.or_else(|| now.iter().find(|it| it.hostgroup == hostgroup)).unwrap_or(row);

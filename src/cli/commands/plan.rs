@@ -83,6 +83,9 @@ enum Format {
 }
 
 pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
+    if args.calibrate && args.request.names_nothing() {
+        return crate::cli::block_on(only_calibrate(&args, global));
+    }
     let (plan, findings, run, graph) = match args.server_version {
         Some(version) => (plan_offline(&args, version, global)?, Vec::new(), None, None),
         None => {
@@ -149,6 +152,14 @@ fn save(plan: &Plan, path: &Path) -> Result<(), Failure> {
         .map_err(|error| Failure::usage(format!("The plan could not be put into JSON: {error}.")))?;
     // It holds the statements as they were written, passwords of accounts included.
     output::save(path, &text, output::Readers::Owner)
+}
+
+/// `--calibrate` without a statement to plan.
+async fn only_calibrate(args: &Args, global: &Global) -> Result<ExitCode, Failure> {
+    let settings = global.settings_to_change("schema plan --calibrate", "schema plan", &args.connection)?;
+    let connector = args.gone.connector_for_members(Connector::open(&settings).await?, &settings).await?;
+    output::note(&report::plan::calibration(&calibrate(&connector, &settings).await?));
+    Ok(ExitCode::Done)
 }
 
 /// The plan, the run that is open, and for a script the connections between tables.

@@ -1,6 +1,6 @@
 //! Reads the marks by which a restored table is told from the one that a run left.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::filename;
 use crate::cluster::error::ignore_server_error;
@@ -36,9 +36,9 @@ impl TableIds {
         self.0.values().max().copied()
     }
 
-    /// Whether each table of the database was created or rebuilt after the one with this id.
-    pub(crate) fn are_all_above(&self, database: &str, id: u64) -> bool {
-        self.0.iter().all(|(table, own)| table.database != database || *own > id)
+    /// The tables of a database, without those of `schema`.
+    pub(crate) fn tables_of(&self, database: &str) -> BTreeSet<TableName> {
+        self.0.keys().filter(|table| table.database == database && !table.is_helper()).cloned().collect()
     }
 }
 

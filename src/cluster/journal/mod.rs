@@ -13,6 +13,7 @@
 
 mod ahead;
 mod applied_files;
+mod large_plans;
 mod nested_runs;
 mod overtaking;
 mod replication;
@@ -379,8 +380,12 @@ impl Journal {
     /// somebody dead, or by a run that is being passed, before the runs were looked at; nobody may have held it since.
     pub async fn take(&mut self, run: &str, new: Option<&NewRun>, seen: &LeaseRow) -> Result<Taken, ClusterError> {
         let holder = Holder::this();
-        let sql = self.take_lease_sql(run, new, seen, &holder);
-        let mut sent = false;
+        let plan = match new.filter(|new| !new.plan.is_null()) {
+            Some(new) => Some(self.plan_literal(&new.plan).await?),
+            None => None,
+        };
+        let sql = self.take_lease_sql(run, new, plan, seen, &holder);
+        let (mut sent, mut failed) = (false, None);
         for _ in 0..RETRIES {
             let lease = if sent { self.reread_lease().await? } else { self.lease().await? };
             sent = true;
@@ -396,13 +401,20 @@ impl Journal {
                 Ok(row) if row.holder.as_ref() == Some(&holder) => return Ok(Taken::Ours(row.token)),
                 // A rival was faster; the next round names it.
                 Ok(_) => {}
-                Err(error) if is_conflict(&error) || error.outcome_unknown() => {}
-                // The node may have lost the others between the commit and the question after it.
-                Err(error) if error.is_not_ready() => {}
+                // A node that is not ready may have lost the others between the commit and the question after it.
+                Err(error) if is_conflict(&error) || error.outcome_unknown() || error.is_not_ready() => {
+                    failed = Some(error)
+                }
                 Err(error) => return Err(error),
             }
         }
-        Ok(Taken::Held(Box::new(self.lease().await?)))
+        let lease = self.reread_lease().await?;
+        match failed {
+            _ if lease.holder.as_ref() == Some(&holder) => Ok(Taken::Ours(lease.token)),
+            Some(error) if lease == *seen => Err(error),
+            _ if lease.run.is_none() => Ok(Taken::Moved),
+            _ => Ok(Taken::Held(Box::new(lease))),
+        }
     }
 
     /// The lease after a transaction whose outcome is not known: whoever gives up then may leave a run open that nobody began.
@@ -425,7 +437,14 @@ impl Journal {
     }
 
     /// The transaction that takes the lease. The lease and the run change together or not at all.
-    fn take_lease_sql(&self, run: &str, new: Option<&NewRun>, seen: &LeaseRow, holder: &Holder) -> String {
+    fn take_lease_sql(
+        &self,
+        run: &str,
+        new: Option<&NewRun>,
+        plan: Option<String>,
+        seen: &LeaseRow,
+        holder: &Holder,
+    ) -> String {
         let db = &self.database;
         let (token, beat, next) = (seen.token, seen.beat, seen.token + 1);
         let (run, who) = (quote_text(run), quote_text(&holder.to_string()));
@@ -436,10 +455,7 @@ impl Journal {
         let change = match new {
             Some(new) => {
                 // An account that only locks may not write statements (docs/deploy/privileges-and-security.md).
-                let (column, plan) = match &new.plan {
-                    Value::Null => ("", String::new()),
-                    plan => ("plan, ", format!("{}, ", quote_text(&plan.to_string()))),
-                };
+                let (column, plan) = plan.map_or(("", String::new()), |plan| ("plan, ", format!("{plan}, ")));
                 format!(
                     "UPDATE {db}.lease l SET {lease} WHERE {free}; INSERT INTO {db}.run (id, kind, state, title, {column}holder, \
                      token, started) SELECT {run}, {}, 'running', {}, {plan}{who}, token, UTC_TIMESTAMP(6) FROM {db}.lease \
@@ -557,13 +573,13 @@ impl Journal {
         plan: &Value,
         state: Option<&(u64, Value)>,
     ) -> Result<(), WriteError> {
+        let plan = self.plan_literal(plan).await?;
         let entry =
             state.map(|(seq, body)| format!("{}; ", self.insert_entry_sql(token, run, *seq, "change_plan", body)));
         let sql = format!(
             "{}UPDATE {db}.run SET plan = {plan} WHERE id = {run} AND token = {token}",
             entry.unwrap_or_default(),
             db = self.database,
-            plan = quote_text(&plan.to_string()),
             run = quote_text(run),
         );
         self.write_as_holder(token, &sql).await
@@ -633,7 +649,8 @@ impl Journal {
     async fn runs(&mut self, limit: u32, filter: &str, kind: Option<RunKind>) -> Result<Vec<RunRow>, ClusterError> {
         let rows = self.read(&self.runs_query(limit, filter, kind)).await?;
         let json = |text: Option<String>| text.and_then(|text| serde_json::from_str(&text).ok()).unwrap_or(Value::Null);
-        rows.iter()
+        let mut runs = rows
+            .iter()
             .map(|row| {
                 Ok(RunRow {
                     id: row.get("id")?,
@@ -647,7 +664,11 @@ impl Journal {
                     ended: row.get("ended")?,
                 })
             })
-            .collect()
+            .collect::<Result<Vec<_>, ClusterError>>()?;
+        for run in &mut runs {
+            self.assemble_plan(&mut run.plan).await?;
+        }
+        Ok(runs)
     }
 
     pub(crate) async fn last_entry(&mut self, run: &str) -> Result<Option<JournalEntry>, ClusterError> {

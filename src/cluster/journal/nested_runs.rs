@@ -14,13 +14,14 @@ impl Journal {
     /// # Errors
     /// As [`Journal::beat`].
     pub(crate) async fn begin_inner(&mut self, token: u64, run: &str, new: &NewRun) -> Result<(), WriteError> {
+        let plan = self.plan_literal(&new.plan).await?;
         let sql = format!(
             "INSERT IGNORE INTO {db}.run (id, kind, state, title, plan, holder, token, started) SELECT {run}, {}, 'running', {}, {}, \
              {}, {token}, UTC_TIMESTAMP(6) FROM {db}.lease WHERE name = 'cluster' AND token = {token}; UPDATE {db}.lease SET run = \
              {run} WHERE name = 'cluster' AND token = {token}",
             sql_literal(new.kind),
             quote_text(&new.title),
-            quote_text(&new.plan.to_string()),
+            plan,
             quote_text(&Holder::this().to_string()),
             db = self.database,
             run = quote_text(run),

@@ -8,6 +8,9 @@ use crate::sql::{quote_name as quote, quote_text};
 pub(super) fn type_of(column: &Column) -> String {
     let data_type = &column.data_type;
     let mut sql = data_type.to_string();
+    if let Some(srid) = data_type.srid.filter(|srid| *srid != 0) {
+        sql.push_str(&format!(" REF_SYSTEM_ID={srid}"));
+    }
     if data_type.base.has_charset() {
         if let Some(charset) = &data_type.charset {
             sql.push_str(&format!(" CHARACTER SET {charset}"));

@@ -60,6 +60,7 @@ pub(super) fn alter(
     work.apply_keys(&operations, &defs);
     work.add_checks_and_periods(&operations);
     work.table.settle(defs.iter().copied());
+    work.table.imply_timestamp_defaults(defs.iter().copied(), settings);
     work.apply_partitions(&operations);
     work.table.hidden_doc_id = work.hidden_doc_id(&operations);
     Altered { table: work.table, problems: work.problems }

@@ -111,6 +111,9 @@ impl Table {
         }
         table.partitioning = create.partition_by.as_ref().map(|by| table.partitioning(by, text));
         table.settle(create.columns.iter());
+        // SHOW CREATE TABLE always prints NULL or NOT NULL, and means nothing more by it.
+        let is_printed = |def: &ColumnDef| def.nullable.is_some() && text.contains("\n) ENGINE=");
+        table.imply_timestamp_defaults(create.columns.iter().filter(|def| !is_printed(def)), settings);
         if table.needs_doc_id() {
             table.hidden_doc_id = HiddenDocId::There;
         }
@@ -129,6 +132,36 @@ impl Table {
                 generated.columns = columns;
             }
         }
+    }
+
+    /// Under `explicit_defaults_for_timestamp = OFF`, gives defaults to the NOT NULL TIMESTAMPs that a statement has `written`
+    /// without one. The table's first TIMESTAMP updates itself, and later ones begin at zero.
+    pub(super) fn imply_timestamp_defaults<'a>(
+        &mut self,
+        written: impl Iterator<Item = &'a ColumnDef>,
+        settings: &Settings,
+    ) {
+        if settings.explicit_defaults_for_timestamp {
+            return;
+        }
+        let first = self.promotable_timestamp().map(|at| self.columns[at].id);
+        for def in written {
+            let is_meant =
+                |column: &Column| same_name(&column.name, &def.name.value) && lacks_timestamp_default(column);
+            match self.columns.find_mut(is_meant) {
+                Some(column) if Some(column.id) == first => {
+                    (column.default, column.on_update_now) = (ColumnDefault::Now, true)
+                }
+                Some(column) => column.default = ColumnDefault::Literal("'0000-00-00 00:00:00'".to_owned()),
+                None => {}
+            }
+        }
+    }
+
+    /// The place of the first TIMESTAMP, if the old rules would make it update itself.
+    pub(crate) fn promotable_timestamp(&self) -> Option<usize> {
+        let first = self.columns.iter().position(|column| column.data_type.base == BaseType::Timestamp)?;
+        (lacks_timestamp_default(&self.columns[first]) && !self.columns[first].on_update_now).then_some(first)
     }
 
     /// The columns that an expression reads.
@@ -426,4 +459,12 @@ pub(super) fn numbered_partitions(from: u32, count: u32) -> Vec<Partition> {
     // The server allows 8192 partitions; more in a text are an error there, and no reason for much memory here.
     let names = (from..from.saturating_add(count.min(8192))).map(|number| format!("p{number}"));
     names.map(|name| Partition { name, ..Partition::default() }).collect()
+}
+
+fn lacks_timestamp_default(column: &Column) -> bool {
+    let is_computed = column.generated.is_some() || column.row_start || column.row_end;
+    column.data_type.base == BaseType::Timestamp
+        && !column.nullable
+        && column.default == ColumnDefault::None
+        && !is_computed
 }

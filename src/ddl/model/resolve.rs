@@ -169,7 +169,7 @@ pub(super) fn column(def: &ColumnDef, id: ColumnId, table: &Table, settings: &Se
         || def.row_start
         || def.row_end
         || implicit_timestamp;
-    let mut column = Column {
+    Column {
         id,
         name: def.name.value.clone(),
         nullable: !not_null,
@@ -191,20 +191,13 @@ pub(super) fn column(def: &ColumnDef, id: ColumnId, table: &Table, settings: &Se
         compressed: def.compressed.clone(),
         options: def.options.iter().map(|option| (option.name.clone(), option.value.clone())).collect(),
         data_type,
-    };
-    if implicit_timestamp && def.default.is_none() && !def.row_start && !def.row_end {
-        // The first TIMESTAMP of a table updates itself; later ones begin at zero.
-        let first = !table.columns.iter().any(|other| other.data_type.base == BaseType::Timestamp);
-        if first && def.on_update.is_none() {
-            (column.default, column.on_update_now) = (ColumnDefault::Now, true);
-        } else {
-            column.default = ColumnDefault::Literal("'0000-00-00 00:00:00'".to_owned());
-        }
     }
-    column
 }
 
 /// A written column by itself: its character set is known only where it is written.
 pub(crate) fn lone_column(def: &ColumnDef, settings: &Settings, text: &str) -> Column {
-    column(def, ColumnId(0), &Table::empty(None, String::new(), settings), settings, text)
+    let mut table = Table::empty(None, String::new(), settings);
+    table.columns.push(column(def, ColumnId(0), &table, settings, text));
+    table.imply_timestamp_defaults(std::iter::once(def), settings);
+    table.columns[0].clone()
 }

@@ -319,9 +319,16 @@ impl Table {
 
     /// Whether a FULLTEXT key of InnoDB numbers its documents in a hidden column.
     pub(super) fn needs_doc_id(&self) -> bool {
-        self.is_innodb()
-            && self.keys.iter().any(|key| key.kind == KeyType::Fulltext)
-            && self.column("FTS_DOC_ID").is_none()
+        self.is_innodb() && self.has_fulltext() && !self.numbers_its_documents()
+    }
+
+    pub(crate) fn has_fulltext(&self) -> bool {
+        self.keys.iter().any(|key| key.kind == KeyType::Fulltext)
+    }
+
+    /// Whether a FULLTEXT key numbers its documents in a column of the table's own.
+    pub(crate) fn numbers_its_documents(&self) -> bool {
+        self.has_fulltext() && self.column("FTS_DOC_ID").is_some()
     }
 
     /// Whether two tables differ in nothing but their names.

@@ -81,7 +81,10 @@ impl Catalog {
         }
         let makes = is_sure_to_create(&scene);
         let kept = self.checkpoint_names(&statement.touched(), default);
+        let of_session = profile.settings.explicit_defaults_for_timestamp;
+        let of_server = std::mem::replace(&mut self.settings.explicit_defaults_for_timestamp, of_session);
         let mut applied = self.apply(statement, text, database);
+        self.settings.explicit_defaults_for_timestamp = of_server;
         if named {
             found.append(&mut applied.problems);
             let scene = Scene { statement, text, database: default, catalog: self, profile };

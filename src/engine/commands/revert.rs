@@ -4,6 +4,9 @@ use std::collections::BTreeSet;
 
 use crate::cluster::journal::{ENCLOSING_RUN_FIELD, Journal, RunRow};
 use crate::cluster::{Connector, snapshot};
+use crate::ddl::Lost;
+use crate::ddl::model::same_name;
+use crate::dml::{Verb, change};
 use crate::engine::migrate::choose_node;
 use crate::engine::runtime::open_run::plan_of;
 use crate::engine::runtime::past_runs::{PROGRAM_DIGESTS_KEY, program_digests, program_name, results};
@@ -12,6 +15,7 @@ use crate::plan::facts::TableName;
 use crate::plan::files::planned::PlannedFile;
 use crate::plan::{Plan, PlannedStatement, Revert, RevertibleSwap, SwapBack, definitions_left_by};
 use crate::run::{RunKind, RunState, StatementState};
+use crate::sql::{Dialect, tokens};
 use crate::verify::Scope;
 
 /// The statements and file records that revert a run.
@@ -51,10 +55,38 @@ impl<'r> Past<'r> {
         objects_of(self.statements())
     }
 
-    /// The objects that the run may have redefined. Changed rows hinder a revert no more than the application's writes do.
+    /// The objects that the run may have redefined. Changed rows hinder a revert only if [`Self::fills_what_reverting_drops`].
     fn redefined(&self) -> BTreeSet<&TableName> {
         objects_of(self.statements().into_iter().filter(|statement| !statement.effect.kind.keeps_definitions()))
     }
+
+    /// A table in which this run has written what a revert of the `earlier` one drops, if this run's files would still count as
+    /// applied afterwards. They would then not run again with the earlier file.
+    fn fills_what_reverting_drops(&self, earlier: &Past<'_>) -> Option<TableName> {
+        let inverses = earlier.statements().into_iter().filter_map(|statement| statement.rollback.as_ref());
+        let row_changes =
+            self.statements().into_iter().filter(|it| it.rows().is_some() && !self.plan.files.all.is_empty());
+        let row_changes = Vec::from_iter(row_changes);
+        inverses.flat_map(|inverse| &inverse.destroys).find_map(|loss| {
+            let table = TableName::new(loss.database.as_deref()?, loss.table.as_deref()?);
+            let column = if let Lost::Column { column, .. } = &loss.lost { Some(column.as_str()) } else { None };
+            row_changes.iter().any(|it| may_write(it, self.plan.dialect(), &table, column)).then_some(table)
+        })
+    }
+}
+
+/// Whether a row change may write this column of a table, or for `None` any of its rows.
+fn may_write(statement: &PlannedStatement, dialect: Dialect, table: &TableName, column: Option<&str>) -> bool {
+    let sql = &statement.source.sql;
+    let names = |column: &str| {
+        tokens(sql, dialect).iter().any(|token| token.is_name() && same_name(&token.unquoted(sql, dialect), column))
+    };
+    let writes = |column: &str| match change(sql, dialect) {
+        Some(change) if change.verb == Verb::Delete => false,
+        Some(change) => names(column) || change.verb.inserts() && change.fills.is_empty(),
+        None => true,
+    };
+    statement.effect.names.contains(table) && column.is_none_or(writes)
 }
 
 fn objects_of<'p>(statements: impl IntoIterator<Item = &'p PlannedStatement>) -> BTreeSet<&'p TableName> {
@@ -173,6 +205,15 @@ fn refuse(past: &Past<'_>, later: &[Past<'_>], is_named: bool) -> Result<(), Fai
             }
             Some(reverted) if later.iter().any(|it| it.row.id == *reverted) => drop(cancelled.insert(reverted)),
             _ => {
+                if let Some(table) = other.fills_what_reverting_drops(past) {
+                    let text = format!(
+                        "Run {} has written values to {table} that this revert would drop, and its files would still count as applied.",
+                        other.row.id
+                    );
+                    return Err(
+                        refused(text).hint("Take both back with a new migration, or with their down migrations.")
+                    );
+                }
                 if let Some(shared) = other.redefined().intersection(&objects).next() {
                     let text =
                         format!("Run {} has changed {shared} since run {id}. Revert that one first.", other.row.id);

@@ -8,29 +8,9 @@ use crate::ddl::parse;
 use crate::endpoint::{BackendConnection, Change, Reply, Texts};
 use crate::engine::apply::context::saved_values::{SavedValues, VARIABLE_NAMES_QUERY};
 use crate::failure::Failure;
+use crate::plan::SESSION_VARIABLES;
 use crate::plan::{Grant, Plan, Right, When};
 use crate::sql::{TableName, hex_text, tokens};
-
-/// Settings of a session that decide what a statement does.
-const SETTINGS: &[&str] = &[
-    "alter_algorithm",
-    "block_encryption_mode",
-    "character_set_collations",
-    "check_constraint_checks",
-    "default_storage_engine",
-    "default_week_format",
-    "div_precision_increment",
-    "explicit_defaults_for_timestamp",
-    "foreign_key_checks",
-    "group_concat_max_len",
-    "innodb_strict_mode",
-    "lc_time_names",
-    "old_mode",
-    "sql_mode",
-    "system_versioning_alter_history",
-    "time_zone",
-    "unique_checks",
-];
 
 /// The default database and the settings of a tool's session that affect what a statement does.
 #[derive(Clone, Debug, Default)]
@@ -43,10 +23,11 @@ pub(super) struct ToolSession {
 impl ToolSession {
     /// Reads the session's database and settings, and has the server parse `sql`. The inner `Err` is the server's parse error.
     pub(super) async fn read(backend: &mut BackendConnection, sql: &str) -> Result<Result<Self, Reply>, Failure> {
-        let names: Vec<String> = SETTINGS.iter().map(|name| format!("'{name}'")).collect();
+        let names = SESSION_VARIABLES.iter().filter(|it| it.is_taken_from_a_tool());
+        let names = Vec::from_iter(names.map(|it| format!("'{}'", it.name)));
         let settings = format!(
             "SELECT LOWER(VARIABLE_NAME), SESSION_VALUE, VARIABLE_TYPE FROM information_schema.SYSTEM_VARIABLES WHERE \
-             VARIABLE_NAME IN ({}) AND SESSION_VALUE <> GLOBAL_VALUE ORDER BY 1",
+             VARIABLE_NAME IN ({}) AND VARIABLE_SCOPE = 'SESSION' AND NOT SESSION_VALUE <=> GLOBAL_VALUE ORDER BY 1",
             names.join(", ")
         );
         let answers = backend.read(sql, &["SELECT DATABASE()", &settings]).await.map_err(broken_session_failure)?;
@@ -105,8 +86,9 @@ impl ToolSession {
 }
 
 fn setting(row: &[Option<String>]) -> Option<(String, String)> {
-    let [Some(name), Some(value), Some(kind)] = row else { return None };
-    let is_bare = kind.starts_with("BOOL") || kind.contains("INT");
+    let [Some(name), value, Some(kind)] = row else { return None };
+    let Some(value) = value else { return Some((name.clone(), "NULL".to_owned())) };
+    let is_bare = kind.starts_with("BOOL") || kind.contains("INT") || kind == "DOUBLE";
     Some((name.clone(), if is_bare { value.clone() } else { format!("'{}'", value.replace('\'', "''")) }))
 }
 

@@ -333,6 +333,7 @@ fn decide<'a>(
     mut can_drain: bool,
 ) -> LocalBoxFuture<'a, Result<Planned, Failure>> {
     Box::pin(async move {
+        planning.weigh_unpacked_values(&mut tables, &rehearsed.analyses).await;
         let Rehearsed { mut analyses, refused, finding } = rehearsed;
         tables.findings.extend(finding);
         let mut obstacles = planning.query_rows(&tables, &mut analyses, refused).await;

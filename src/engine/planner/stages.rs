@@ -228,6 +228,10 @@ impl<'a> Planning<'a> {
         }
     }
 
+    pub(super) async fn weigh_unpacked_values(&self, tables: &mut KnownTables, analyses: &[Analysis]) {
+        tables::unpacked::weigh_unpacked_values(self.connector, self.quietest, analyses, &mut tables.sizes).await;
+    }
+
     fn meets_todays_rows(&self, analysis: &Analysis) -> bool {
         self.choices.stand_in.is_none_or(|stand_in| stand_in.meets_todays_rows(analysis))
     }

@@ -14,7 +14,7 @@ use super::row_origin::Origins;
 use super::session_state::SessionState;
 use super::temporary_tables::why_temporary_refused;
 use super::time_zone::Subject;
-use super::unreplicated_settings::Local;
+use super::unreplicated_settings::{Local, why_timestamp_may_differ};
 use crate::ddl::ast::{Body, CreateSource, Kind, ObjectName, Operation, Scope, Statement};
 use crate::ddl::model::{Applied, Catalog, Column, Lookup};
 use crate::ddl::rewrite::safe_conversions::{is_bytes, is_text};
@@ -345,6 +345,8 @@ impl<'c> StatementAnalyzer<'c> {
         let appended = append_members(tree, text, &applied, &judgement, &self.profile);
         let stays_here =
             self.local.why_nodes_would_differ(tree).or(zone.against).or_else(|| why_temporary_refused(tree));
+        let stays_here = stays_here
+            .or_else(|| why_timestamp_may_differ(tree, &applied, &self.profile.with_statement_variables(tree, text)));
         let stays_here = stays_here.or_else(|| refuse_ignore_or_replace(tree, text, dialect)).or_else(|| {
             let read = super::named_objects::select_source_tables(tree, text, database, dialect)?;
             let sources = read.iter().filter_map(|name| self.catalog.table(Some(&name.database), &name.table).table());
@@ -366,7 +368,7 @@ impl<'c> StatementAnalyzer<'c> {
             split: split_parts_with_jobs(tree, text, &applied, &judgement, &self.profile),
             rolling: rolling(tree, text, &applied, &self.profile),
             preparation: preparation(tree, text, &applied, dialect),
-            alter_step: AlterStep::of(tree, text, &session, &applied, &self.profile),
+            alter_step: AlterStep::of(tree, text, &session, &applied, &judgement, &self.profile),
             no_shadow: shadow.clone().and_then(Result::err),
             shadow_column: shadow.and_then(Result::ok),
             alternatives: alternatives(tree, appended, copy.as_ref().and_then(|copy| copy.as_ref().ok())),

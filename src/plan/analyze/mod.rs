@@ -13,6 +13,7 @@ pub(crate) mod rehearsal;
 pub(crate) mod role;
 pub(crate) mod row_origin;
 pub(crate) mod session_state;
+pub(crate) mod session_variables;
 pub(crate) mod temporary_tables;
 pub(crate) mod texts;
 pub(crate) mod time_zone;

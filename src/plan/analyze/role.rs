@@ -1,6 +1,7 @@
 //! Classifies a migration's statements: schema change, row change, session setting, skipped or refused. Also checks the settings
 //! in SET STATEMENT and in stored programs.
 
+use super::session_variables::SessionVariable;
 use crate::ddl::Reason;
 use crate::ddl::ast::{Assignment, Body, Class, Kind, Scope, Statement};
 use crate::dml::sets_sequence;
@@ -20,62 +21,6 @@ pub enum StatementRole {
     /// Refused, for this reason.
     Unsupported(Reason),
 }
-
-/// Session variables that migrations and dumps set, and that touch nothing but the session's own statements.
-const HARMLESS_VARIABLES: &[&str] = &[
-    "alter_algorithm",
-    "block_encryption_mode",
-    "bulk_insert_buffer_size",
-    "character_set_client",
-    "character_set_connection",
-    "character_set_results",
-    "check_constraint_checks",
-    "collation_connection",
-    "default_storage_engine",
-    "default_week_format",
-    "div_precision_increment",
-    "explicit_defaults_for_timestamp",
-    "foreign_key_checks",
-    "group_concat_max_len",
-    "innodb_lock_wait_timeout",
-    "innodb_strict_mode",
-    "interactive_timeout",
-    "join_buffer_size",
-    "lc_time_names",
-    "lock_wait_timeout",
-    "long_query_time",
-    "max_error_count",
-    "max_heap_table_size",
-    "max_recursive_iterations",
-    "max_statement_time",
-    "myisam_sort_buffer_size",
-    "names",
-    "net_read_timeout",
-    "net_write_timeout",
-    "note_verbosity",
-    "old_alter_table",
-    "old_mode",
-    "optimizer_switch",
-    "profiling",
-    "read_buffer_size",
-    "read_rnd_buffer_size",
-    "sort_buffer_size",
-    "sql_big_selects",
-    "sql_mode",
-    "sql_notes",
-    "sql_quote_show_create",
-    "sql_safe_updates",
-    "sql_warnings",
-    "storage_engine",
-    "system_versioning_alter_history",
-    "time_zone",
-    "tmp_memory_table_size",
-    "tmp_table_size",
-    "transaction_isolation",
-    "tx_isolation",
-    "unique_checks",
-    "wait_timeout",
-];
 
 /// Variables that decide whether a statement reaches the other nodes.
 const REPLICATION_SWITCHES: &[&str] = &["wsrep_desync", "wsrep_on", "wsrep_osu_method"];
@@ -320,7 +265,7 @@ fn refuse_disallowed_setting(assignments: &[Assignment]) -> Option<Reason> {
                 "SET GLOBAL {name} changes one node only, and for everybody on it; it is not replicated. \
                  Set it on every node by hand, or in the servers' configuration."
             ),
-            Scope::Session if HARMLESS_VARIABLES.binary_search(&name).is_ok() => return None,
+            Scope::Session if SessionVariable::named(name).is_some() => return None,
             Scope::Session if name == "autocommit" => {
                 "Row changes run in transactions of `schema`. Write autocommit in a SET of its own, which is left out."
                     .to_owned()
@@ -452,11 +397,6 @@ mod tests {
     fn read(text: &str) -> StatementRole {
         let dialect = Dialect::new(ServerVersion::new(10, 11, 19));
         role(&crate::ddl::parse(text, dialect), text, dialect)
-    }
-
-    #[test]
-    fn the_list_can_be_searched() {
-        assert!(HARMLESS_VARIABLES.is_sorted());
     }
 
     #[test]

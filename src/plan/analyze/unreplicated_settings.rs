@@ -1,35 +1,20 @@
-//! Settings of a session that the event of a TOI statement does not carry to the other nodes.
+//! Follows the settings of a session that the event of a TOI statement does not carry to the other nodes.
 //!
-//! The event is a query event: it carries `sql_mode`, the checks of foreign keys, unique keys and constraints, character sets
-//! and names of months (`log_event.h`, flags2 and status variables). The settings here it does not: on 10.11.19 each of them made
-//! the sender's table another one than that of the others, which logged an ignored error, or nothing. `SET STATEMENT` carries them,
-//! and ends with its statement on every node. The time zone is the exception: `time_zone.rs`.
+//! The sender's table would differ from that of the others, which log an ignored error, or nothing. `SET STATEMENT` is replicated
+//! with the text, and ends with its statement on every node. `session_variables.rs` says for which settings that works.
 
 use std::collections::BTreeMap;
 
-use crate::ddl::ast::{Assignment, Body, CreateSource, Kind, Scope, Statement};
+use super::session_variables::{Reach, SessionVariable};
+use crate::ddl::ast::{Assignment, Kind, Scope, Statement};
+use crate::ddl::model::Applied;
 use crate::ddl::{Reason, ServerProfile};
 use crate::quirk::Quirk;
 
-/// Session settings that TOI does not replicate, each with advice on how to get the same effect on all nodes. `SET STATEMENT` is
-/// replicated with the text, but sets `old_mode` too late for names of character sets (seen on 10.11.19).
-const UNREPLICATED_SETTINGS: &[(&str, &str)] = &[
-    ("alter_algorithm", "Write ALGORITHM= into the statement instead."),
-    ("block_encryption_mode", SET_STATEMENT_ADVICE),
-    ("default_storage_engine", "Write ENGINE= into the statement instead."),
-    ("default_week_format", SET_STATEMENT_ADVICE),
-    ("div_precision_increment", SET_STATEMENT_ADVICE),
-    ("group_concat_max_len", SET_STATEMENT_ADVICE),
-    ("innodb_strict_mode", SET_STATEMENT_ADVICE),
-    ("old_alter_table", "Write ALGORITHM= into the statement instead."),
-    ("old_mode", "Write out what it stands for instead, such as CHARACTER SET utf8mb3."),
-    ("storage_engine", "Write ENGINE= into the statement instead."),
-    ("system_versioning_alter_history", SET_STATEMENT_ADVICE),
-    ("time_zone", ""),
-];
-
-/// The advice for settings that the plan passes on in a SET STATEMENT prefix, unless the statement has one already.
-const SET_STATEMENT_ADVICE: &str = "Write it into the SET STATEMENT that the statement begins with.";
+/// The variable of this name, if the event does not carry it.
+fn unreplicated(name: &str) -> Option<&'static SessionVariable> {
+    SessionVariable::named(name).filter(|it| it.reach != Reach::Event)
+}
 
 /// The session settings in force that TOI would not carry to the other nodes.
 #[derive(Clone, Debug, Default)]
@@ -50,10 +35,8 @@ impl Local {
                 let of = value.to_lowercase();
                 let of = of.strip_prefix("@@").map(|of| of.strip_prefix("session.").unwrap_or(of));
                 let variable = assignment.name.to_lowercase();
-                match of.and_then(|of| {
-                    UNREPLICATED_SETTINGS.iter().find(|(name, _)| of.strip_prefix("global.").unwrap_or(of) == *name)
-                }) {
-                    Some((name, _)) => {
+                match of.and_then(|of| unreplicated(of.strip_prefix("global.").unwrap_or(of))) {
+                    Some(SessionVariable { name, .. }) => {
                         let now = self.set.get(name).filter(|_| of == Some(*name)).cloned();
                         self.kept.insert(variable, now);
                     }
@@ -61,10 +44,8 @@ impl Local {
                 }
                 continue;
             }
-            let known = UNREPLICATED_SETTINGS
-                .iter()
-                .find(|(name, _)| assignment.scope == Scope::Session && *name == assignment.name);
-            let Some((name, _)) = known else { continue };
+            let known = unreplicated(&assignment.name).filter(|_| assignment.scope == Scope::Session);
+            let Some(SessionVariable { name, .. }) = known else { continue };
             let kept = value.strip_prefix('@').and_then(|name| self.kept.get(&name.to_lowercase())).cloned();
             if let Some(before) = kept {
                 match before {
@@ -105,7 +86,11 @@ impl Local {
             written || (statement.set_statement.is_empty() && can_go_in_prefix(name, value, statement))
         };
         let (name, value) = self.set.iter().find(|(name, value)| matters(name, statement) && !own(name, value))?;
-        let instead = UNREPLICATED_SETTINGS.iter().find(|(known, _)| known == name).map_or("", |(_, instead)| *instead);
+        let instead = match unreplicated(name)?.reach {
+            Reach::OneNode(instead) => instead,
+            _ if value.contains('@') => "Write its value out.",
+            _ => "Write it into the SET STATEMENT that the statement begins with.",
+        };
         let text = format!(
             "SET {name} = {value} holds on the node to which the statement is sent; TOI does not carry it to the others, and \
              they would do something else. {instead}"
@@ -119,7 +104,7 @@ impl Local {
 fn can_go_in_prefix(name: &str, value: &str, statement: &Statement) -> bool {
     !value.contains('@')
         && !matches!(statement.kind, Kind::CreateEvent | Kind::AlterEvent)
-        && UNREPLICATED_SETTINGS.iter().any(|(known, instead)| *known == name && *instead == SET_STATEMENT_ADVICE)
+        && unreplicated(name).is_some_and(|it| it.reach == Reach::Prefix)
 }
 
 /// Whether a value is what the servers have anyway.
@@ -139,38 +124,24 @@ fn equals_global_value(name: &str, value: &str, global: &ServerProfile) -> bool 
 
 /// Whether the setting `name` can affect the result of a statement.
 fn matters(name: &str, statement: &Statement) -> bool {
-    use Kind as K;
-    let alters = matches!(statement.kind, K::AlterTable | K::CreateIndex | K::DropIndex);
-    match name {
-        "default_storage_engine" | "storage_engine" => match &statement.body {
-            Body::CreateTable(create) => {
-                !matches!(create.source, Some(CreateSource::Like(_)))
-                    && !create.options.iter().any(|option| option.name == "engine")
-            }
-            _ => matches!(statement.kind, K::CreateTable | K::CreateSequence),
-        },
-        "alter_algorithm" | "old_alter_table" => {
-            let written = match &statement.body {
-                Body::AlterTable(alter) => alter.algorithm.as_deref(),
-                Body::CreateIndex(index) => index.algorithm.as_deref(),
-                _ => None,
-            };
-            (alters || statement.kind == K::OptimizeTable) && written.is_none_or(|algorithm| algorithm == "DEFAULT")
-        }
-        "system_versioning_alter_history" => alters,
-        "innodb_strict_mode" => {
-            alters || matches!(statement.kind, K::CreateTable | K::TruncateTable | K::OptimizeTable)
-        }
-        // Defaults and stored columns are computed for the rows that are there, also those that the statement does not name.
-        "block_encryption_mode" | "default_week_format" | "div_precision_increment" | "group_concat_max_len" => {
-            alters
-                || statement.kind == K::OptimizeTable
-                || matches!(&statement.body, Body::CreateTable(create) if matches!(create.source, Some(CreateSource::Query(_))))
-        }
-        "time_zone" => false,
-        // This leaves `old_mode`, which can affect anything that a statement defines.
-        _ => true,
-    }
+    unreplicated(name).is_some_and(|it| it.reach != Reach::Zone && it.is_read_by(statement))
+}
+
+/// Why an ALTER under `explicit_defaults_for_timestamp = OFF` is refused: the table's first TIMESTAMP is NOT NULL without a default.
+/// The server gives it the automatic value in some runs and not in others, each node for itself (10.11.19: 9 of 16 tries).
+pub(crate) fn why_timestamp_may_differ(
+    statement: &Statement,
+    applied: &Applied,
+    profile: &ServerProfile,
+) -> Option<Reason> {
+    let alters = matches!(statement.kind, Kind::AlterTable | Kind::CreateIndex | Kind::DropIndex);
+    let after = applied.after.as_deref().filter(|_| alters && !profile.settings.explicit_defaults_for_timestamp)?;
+    let name = &after.columns[after.promotable_timestamp()?].name;
+    let text = format!(
+        "With explicit_defaults_for_timestamp = OFF the server may give `{name}` the default CURRENT_TIMESTAMP in this statement, on \
+         some nodes and not on others. Give the column a default first, or SET explicit_defaults_for_timestamp = ON."
+    );
+    Some(Reason::new("setting-not-replicated", text))
 }
 
 #[cfg(test)]
@@ -244,6 +215,31 @@ mod tests {
             assert_eq!(differs("10.11.19", statements), expected, "{statements}");
         }
         assert!(!differs("11.8.6", "SET alter_algorithm = 'COPY'; ALTER TABLE t ADD a INT"));
+    }
+
+    #[test]
+    fn stopwords_reach_every_node() {
+        let sent =
+            last("10.11.19", "SET innodb_ft_enable_stopword = OFF; CREATE FULLTEXT INDEX f ON t (a)").judgement.execute;
+        assert!(sent.starts_with("SET STATEMENT innodb_ft_enable_stopword = OFF FOR CREATE"), "{sent}");
+    }
+
+    #[test]
+    fn the_old_rules_for_timestamps_are_followed_or_refused() {
+        let table = "CREATE TABLE t (id INT PRIMARY KEY, a DATETIME NOT NULL, b TIMESTAMP NOT NULL)";
+        let off = "explicit_defaults_for_timestamp = OFF";
+        for set in [format!("SET {off};"), format!("SET STATEMENT {off} FOR")] {
+            let after = |clause: &str| last("10.11.19", &format!("{table}; {set} ALTER TABLE t {clause}"));
+            for (clause, column) in
+                [("MODIFY a TIMESTAMP", "a"), ("MODIFY b TIMESTAMP NOT NULL", "b"), ("ADD c TIMESTAMP FIRST", "c")]
+            {
+                let analysis = after(clause);
+                let column = analysis.after.as_ref().unwrap().column(column).unwrap();
+                assert!(column.on_update_now && !column.nullable, "{set} {clause}");
+            }
+            assert!(after("ADD c INT").methods.stays_here.unwrap().text.contains("`b`"));
+            assert!(after("MODIFY b TIMESTAMP NULL").methods.stays_here.is_none());
+        }
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use crate::ddl::{Loss, Lost, Reason};
-use crate::dml::{Change, Verb, condition_place, without_limit};
+use crate::dml::{Change, DeleteHistory, Verb, condition_place, without_limit};
 use crate::plan::{Analysis, Cascade, Deletion, Destroyed};
 use crate::reason_code::ReasonCode;
 use crate::sql::TableName;
@@ -16,9 +16,12 @@ impl Deletion {
         let (from, to) = condition_place(sql, dialect);
         let is_partial = crate::sql::tokens(sql, dialect).iter().any(|token| token.is_word(sql, "PARTITION"));
         let all = from == to && change.named.len() == 1 && without_limit(sql, dialect).is_none() && !is_partial;
+        let history = DeleteHistory::read(sql, dialect);
+        let all = all && history.is_none_or(|it| it.before.is_none());
         let of = |table: &TableName| Self {
             table: table.clone(),
             all,
+            of_history: history.is_some(),
             rows: None,
             cascades: Vec::new(),
             others: Vec::new(),
@@ -39,7 +42,8 @@ impl Deletion {
 
     /// The loss, where the statement empties its table as TRUNCATE would.
     pub(crate) fn loss(&self) -> Option<Destroyed> {
-        let loss = || Loss::of(Lost::Rows, Some(&self.table.database), &self.table.table);
+        let lost = if self.of_history { Lost::History } else { Lost::Rows };
+        let loss = || Loss::of(lost, Some(&self.table.database), &self.table.table);
         self.all.then(|| Destroyed { loss: loss(), rows: self.rows, bytes: None, not_kept: None })
     }
 
@@ -52,6 +56,10 @@ impl fmt::Display for Deletion {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (self.loss(), self.rows) {
             (Some(loss), _) => loss.fmt(f),
+            (None, rows) if self.of_history => {
+                let about = rows.map_or_else(String::new, |rows| format!("about {} ", thousands(rows)));
+                write!(f, "It deletes {about}earlier versions of the rows of {}. The current rows stay.", self.table)
+            }
             (None, Some(1)) => write!(f, "It deletes rows of {}: one matches now.", self.table),
             (None, Some(rows)) => write!(f, "It deletes rows of {}: about {} match now.", self.table, thousands(rows)),
             (None, None) => write!(f, "It deletes rows of {}. They could not be counted beforehand.", self.table),

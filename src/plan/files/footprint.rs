@@ -1,11 +1,9 @@
 //! Whether a database still has what a run did to it. The journal outlives a restore of that database from a dump.
 //!
 //! A run of files notes *marks* of its tables before and after it: a short digest of each column and index, and of the values
-//! in the first rows. A table with the same InnoDB id is the one that the run left. Any other was rebuilt or restored, and
-//! the marks that the run has changed show which: OPTIMIZE, an SST and a DBA's ALTER keep them, and a restore brings back the
-//! earlier ones.
+//! in the first rows. A table with the same InnoDB id is the one that the run left. Any other was rebuilt, emptied or restored, and
+//! `restore.rs` reads from the marks which.
 
-use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
@@ -50,6 +48,17 @@ pub(crate) struct TableMarks {
     pub(crate) rows: Option<Marks>,
 }
 
+impl TableMarks {
+    pub(crate) fn exists(&self) -> bool {
+        !self.definition.is_empty()
+    }
+
+    /// Whether the table is known to have no rows: each sum of its values is 0.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.rows.as_ref().is_some_and(|rows| !rows.is_empty() && rows.values().all(|mark| *mark == hash_mark("0")))
+    }
+}
+
 /// What a run has done to one table.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct TableFootprint {
@@ -70,31 +79,20 @@ pub(crate) struct RunFootprint {
     pub(crate) tables: Vec<TableFootprint>,
 }
 
-/// What today's tables say of a run, weakest first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Evidence {
-    None,
-    /// The table was replaced, and its marks do not show whether it has the run's row changes.
-    Unclear,
-    /// The table that the run created is gone.
-    Missing,
-    Applied,
-    Undone,
-}
-
 impl RunFootprint {
     /// The field of a run's stored plan that has the marks before it, and of its summary that has those after it too.
     pub(crate) const FIELD: &str = "footprint";
 
-    /// The tables that a plan's files change, still without marks.
-    pub(crate) fn of(plan: &Plan) -> Self {
+    /// The tables that a plan's files change, still without marks. The row changes with the numbers in `idle` have changed no row.
+    pub(crate) fn of(plan: &Plan, idle: &BTreeSet<usize>) -> Self {
         let mut tables: BTreeMap<(&TableName, &Option<String>), bool> = BTreeMap::new();
         for statement in plan.statements.iter().filter(|it| it.touches_cluster() && !plan.files.all.is_empty()) {
             let changes_rows = statement.rows().is_some();
             let (named, all) = (&statement.effect.names, &statement.effect.tables);
             let changed = if changes_rows && !named.is_empty() { named } else { all };
             for table in changed.iter().filter(|table| !table.is_helper()) {
-                *tables.entry((table, &statement.source.tenant)).or_default() |= changes_rows;
+                *tables.entry((table, &statement.source.tenant)).or_default() |=
+                    changes_rows && !idle.contains(&statement.index);
             }
         }
         let entry = |((table, tenant), changes_rows): ((&TableName, &Option<String>), bool)| {
@@ -102,6 +100,12 @@ impl RunFootprint {
             TableFootprint { table: table.clone(), tenant: tenant.clone(), changes_rows, before, after }
         };
         Self { tables: tables.into_iter().map(entry).collect(), ..Self::default() }
+    }
+
+    /// The part of a run for several databases that concerns this one.
+    pub(crate) fn of_tenant(&self, database: &str) -> Self {
+        let own = self.tables.iter().filter(|it| it.tenant.as_deref().is_none_or(|name| name == database));
+        Self { node: self.node.clone(), highest_id: self.highest_id, tables: own.cloned().collect() }
     }
 
     /// Reads the footprint from a run's stored plan or summary.
@@ -116,30 +120,10 @@ impl TableFootprint {
         id.is_some() && id == self.after.id
     }
 
-    pub(crate) fn evidence(&self, now: &TableMarks) -> Evidence {
-        let [existed, was_left, exists] = [&self.before, &self.after, now].map(|it| !it.definition.is_empty());
-        match (existed, was_left, exists) {
-            // A dump drops only the tables that it holds, so a new one survives a restore.
-            (false, true, _) if self.is_same_table_as_after(now.id) => return Evidence::None,
-            _ if self.is_same_table_as_after(now.id) => return Evidence::Applied,
-            (false, true, false) => return Evidence::Missing,
-            (true, false, false) => return Evidence::Applied,
-            (_, _, false) | (false, false, _) => return Evidence::None,
-            (_, _, true) => {}
-        }
-        let balance = after_minus_before(&self.before.definition, &self.after.definition, &now.definition)
-            + self.row_balance(now);
-        match balance.cmp(&0) {
-            Ordering::Greater => Evidence::Applied,
-            Ordering::Less if existed => Evidence::Undone,
-            Ordering::Equal if self.changes_rows => Evidence::Unclear,
-            _ => Evidence::None,
-        }
-    }
-
     /// Whether the table was replaced, and has the rows from before the run again.
     pub(crate) fn has_earlier_rows(&self, now: &TableMarks) -> bool {
-        self.evidence(now) == Evidence::Undone && self.row_balance(now) < 0
+        let by_definition = after_minus_before(&self.before.definition, &self.after.definition, &now.definition);
+        !self.is_same_table_as_after(now.id) && self.before.exists() && self.row_balance(now) < 0.min(-by_definition)
     }
 
     fn row_balance(&self, now: &TableMarks) -> isize {
@@ -156,51 +140,4 @@ fn after_minus_before(before: &Marks, after: &Marks, now: &Marks) -> isize {
     let vote =
         |name: &String| isize::from(now.get(name) == after.get(name)) - isize::from(now.get(name) == before.get(name));
     names.into_iter().map(vote).sum()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// A table with this id, these columns, and this value in its rows. Without columns it does not exist.
-    fn table(id: u64, columns: &str, value: &str) -> TableMarks {
-        let lines = String::from_iter(columns.split_whitespace().map(|name| format!("  `{name}` int(11),\n")));
-        let create = format!("CREATE TABLE `t` (\n{lines}) ENGINE=InnoDB");
-        let rows = Some(Marks::from([("a".to_owned(), hash_mark(value))]));
-        if columns.is_empty() {
-            return TableMarks::default();
-        }
-        TableMarks { id: Some(id), definition: definition_marks(&create), rows }
-    }
-
-    fn evidence(before: TableMarks, after: TableMarks, now: &TableMarks) -> Evidence {
-        let changes_rows = before.definition == after.definition;
-        TableFootprint { table: TableName::new("d", "t"), tenant: None, changes_rows, before, after }.evidence(now)
-    }
-
-    #[test]
-    fn a_restore_is_told_from_a_rebuild() {
-        let update = |now| evidence(table(1, "a", "5"), table(1, "a", "500"), &now);
-        assert_eq!(update(table(1, "a", "5")), Evidence::Applied, "clients have written the old value");
-        assert_eq!(update(table(9, "a", "500")), Evidence::Applied, "OPTIMIZE");
-        assert_eq!(update(table(9, "a z", "500")), Evidence::Applied, "a DBA's ALTER");
-        assert_eq!(update(table(9, "a", "5")), Evidence::Undone);
-        assert_eq!(update(table(9, "a", "7")), Evidence::Unclear);
-        assert_eq!(update(table(9, "", "")), Evidence::None, "a DBA's DROP");
-
-        let add_column = |now| evidence(table(1, "a", "5"), table(2, "a b", "5"), &now);
-        assert_eq!(add_column(table(2, "a", "5")), Evidence::Applied, "a DBA has dropped the column in place");
-        assert_eq!(add_column(table(9, "a b z", "7")), Evidence::Applied);
-        assert_eq!(add_column(table(9, "a", "7")), Evidence::Undone);
-    }
-
-    #[test]
-    fn a_table_may_have_come_or_gone() {
-        let (none, some) = (TableMarks::default, |id| table(id, "a", "5"));
-        assert_eq!(evidence(none(), some(1), &some(1)), Evidence::None);
-        assert_eq!(evidence(none(), some(1), &some(9)), Evidence::Applied);
-        assert_eq!(evidence(none(), some(1), &none()), Evidence::Missing);
-        assert_eq!(evidence(some(1), none(), &none()), Evidence::Applied);
-        assert_eq!(evidence(some(1), none(), &some(9)), Evidence::Undone);
-    }
 }

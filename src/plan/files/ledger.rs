@@ -87,6 +87,10 @@ impl Ledger {
         self.runs.iter().rev().filter(|run| left.contains(run)).cloned().collect()
     }
 
+    pub(crate) fn has_folder_run(&self, run: &str) -> bool {
+        self.records.values().flatten().any(|record| record.in_folder && record.run == run)
+    }
+
     /// Removes the records of these runs. Returns one for each file that has none left.
     pub(crate) fn forget(&mut self, runs: &[String]) -> &[Record] {
         let forgotten = &mut self.forgotten;

@@ -7,6 +7,7 @@ pub(crate) mod own_tables;
 pub(crate) mod pending;
 pub mod planned;
 pub(crate) mod progress;
+pub(crate) mod restore;
 pub(crate) mod tenants;
 
 /// The checks on files and tenants. Their findings are printed before a run even when no confirmation is asked for.

@@ -10,18 +10,18 @@ use crate::sql::{Dialect, Statement};
 /// Whether the texts change only tables that they create, none of which is among the `existing` ones.
 pub(crate) fn touch_only_their_own(texts: &[Text], existing: &[String], dialect: Dialect) -> bool {
     let existing = BTreeSet::from_iter(existing.iter().map(|name| name.to_lowercase()));
-    let (mut own, mut is_so) = (BTreeSet::new(), true);
+    let (mut own, mut views, mut is_so) = (BTreeSet::new(), BTreeSet::new(), true);
     texts.iter().all(|text| {
         let read = text.visit_statements(Direction::Up, dialect, |statement| {
-            is_so = is_so && stays_within(statement, &mut own).is_some() && own.is_disjoint(&existing);
+            is_so = is_so && stays_within(statement, &mut own, &mut views).is_some() && own.is_disjoint(&existing);
             Ok(())
         });
         read.is_ok() && is_so
     })
 }
 
-/// Adds the tables that the statement creates to `own`. `None` if it may change anything else.
-fn stays_within(statement: &Statement<'_>, own: &mut BTreeSet<String>) -> Option<()> {
+/// Adds what the statement creates to `own`, and a view also to `views`. `None` if it may change anything else.
+fn stays_within(statement: &Statement<'_>, own: &mut BTreeSet<String>, views: &mut BTreeSet<String>) -> Option<()> {
     statement.database.is_none().then_some(())?;
     let tree = crate::ddl::parse(statement.text, statement.dialect);
     let names: Vec<(bool, String)> = match tree.kind {
@@ -30,18 +30,26 @@ fn stays_within(statement: &Statement<'_>, own: &mut BTreeSet<String>) -> Option
             return assignments.iter().all(|it| it.scope != Scope::Global).then_some(());
         }
         Kind::CreateTable | Kind::CreateView | Kind::CreateSequence => {
-            let name = tree.objects.first().filter(|name| name.database.is_none())?;
-            own.insert(name.name.value.to_lowercase());
+            let name = tree.objects.first().filter(|name| name.database.is_none())?.name.value.to_lowercase();
+            views.extend((tree.kind == Kind::CreateView).then(|| name.clone()));
+            own.insert(name);
             return Some(());
         }
         Kind::AlterTable | Kind::CreateIndex | Kind::DropIndex | Kind::DropTable | Kind::RenameTable
             if tree.body != Body::Opaque =>
         {
             own.extend(tree.renamed_tables().map(|(_, new)| new.name.value.to_lowercase()));
+            for (old, new) in tree.renamed_tables() {
+                if views.contains(&old.name.value.to_lowercase()) {
+                    views.insert(new.name.value.to_lowercase());
+                }
+            }
             tree.touched().into_iter().map(|name| (name.database.is_some(), name.name.value)).collect()
         }
         kind if kind.class() == Class::Dml => {
             let changed = change(statement.text, statement.dialect)?.changed;
+            // A write to a view is a write to its tables, which may be any.
+            changed.iter().all(|(_, table)| !views.contains(&table.to_lowercase())).then_some(())?;
             changed.into_iter().map(|(database, table)| (database.is_some(), table)).collect()
         }
         kind => return (kind.class() == Class::Transaction).then_some(()),
@@ -67,6 +75,8 @@ mod tests {
             ("UPDATE n JOIN old USING (a) SET old.a = 1", false),
             ("DELETE FROM other.n", false),
             ("CREATE TRIGGER r AFTER INSERT ON n FOR EACH ROW DELETE FROM old", false),
+            ("CREATE VIEW v AS SELECT * FROM old", true),
+            ("CREATE VIEW v AS SELECT * FROM old; RENAME TABLE v TO w; UPDATE w SET a = a * 100", false),
             ("CALL p()", false),
             ("USE other; DELETE FROM n", false),
         ] {

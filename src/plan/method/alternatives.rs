@@ -1,7 +1,7 @@
 //! Advice for a statement that can run in neither TOI nor RSU: a table copy, or the same goal in steps that are each safe.
 
 use crate::ddl::ast::{Body, Kind, Operation, Statement};
-use crate::ddl::{Judgement, Moves, Reason};
+use crate::ddl::{Judgement, Moves, Reason, parse};
 use crate::plan::{Analysis, Override, Situation, Strategy, TableCopy};
 use crate::reason_code::ReasonCode;
 
@@ -36,6 +36,30 @@ pub fn alternatives(
         ));
     }
     found
+}
+
+/// For an ALTER that converts a table to InnoDB and does more: the two statements. A copy needs InnoDB on both sides.
+pub(crate) fn convert_engine_first(analysis: &Analysis) -> Option<Reason> {
+    let sql = analysis.source.written.as_ref().unwrap_or(&analysis.source.sql);
+    let tree = parse(sql, analysis.dialect);
+    let Body::AlterTable(alter) = &tree.body else { return None };
+    let converts = |operation: &Operation| {
+        matches!(operation, Operation::Option(it) if it.name == "engine" && it.value.eq_ignore_ascii_case("innodb"))
+    };
+    let (engine, rest): (Vec<_>, Vec<_>) = alter.clauses.iter().partition(|clause| converts(&clause.operation));
+    if engine.is_empty() || rest.is_empty() || analysis.before.as_ref()?.is_innodb() {
+        return None;
+    }
+    let table = alter.table.span().of(sql);
+    let rest = Vec::from_iter(rest.iter().map(|clause| match &clause.operation {
+        Operation::AddColumn { .. } if !clause.begins_with_add(sql) => format!("ADD {}", clause.span.of(sql)),
+        _ => clause.span.of(sql).to_owned(),
+    }));
+    let text = format!(
+        "Convert the table first, in a statement of its own: ALTER TABLE {table} ENGINE=InnoDB; ALTER TABLE {table} {};",
+        rest.join(", ")
+    );
+    Some(Reason::new(ReasonCode::Split, text))
 }
 
 /// Why neither a shadow column nor a table copy runs a change of columns that is refused.

@@ -153,6 +153,9 @@ fn converted(old: &ColumnType, new: &ColumnType, column: &str) -> Option<String>
         let listed = is_text(&old.base) || conversion(old, new, column).is_some() && !depends_on_zone(old, new);
         return listed.then(|| converted_to(column, charset, collation));
     }
+    if matches!(new.base, BaseType::Uuid | BaseType::Inet4 | BaseType::Inet6) {
+        return conversion(old, new, column).map(|_| format!("CAST({column} AS {})", new.base.name()));
+    }
     // `conversion` gives ENUM members as ordinals and a TIMESTAMP as seconds, so only numbers, dates and times can use it.
     let as_itself = new.base.is_numeric() || matches!(new.base, BaseType::Date | BaseType::DateTime | BaseType::Time);
     conversion(old, new, column).filter(|_| as_itself && !depends_on_zone(old, new)).map(|found| found.value)
@@ -265,6 +268,7 @@ mod tests {
         for (old, new, is_known) in [
             ("INT", "TEXT", true),
             ("DATETIME", "DATE", true),
+            ("CHAR(32)", "UUID", true),
             ("TIMESTAMP", "TEXT", false),
             ("TIMESTAMP", "DATETIME", false),
         ] {

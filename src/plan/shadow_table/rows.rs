@@ -78,8 +78,15 @@ fn idle_without_shadow(tag: &str) -> String {
 }
 
 impl RowCopy {
-    /// `step` has the migration's time zone. The error is a sentence on why the rows cannot be copied.
-    pub(super) fn of(table: &TableName, tag: &str, values: Values<'_>, step: &AlterStep) -> Result<Self, String> {
+    /// `step` has the migration's time zone. `validates_checks`: a row that violates a CHECK would fail the ALTER too. The error is a
+    /// sentence on why the rows cannot be copied.
+    pub(super) fn of(
+        table: &TableName,
+        tag: &str,
+        values: Values<'_>,
+        step: &AlterStep,
+        validates_checks: bool,
+    ) -> Result<Self, String> {
         let shadow = shadow_name(table, tag, "");
         let sql = RowSql::of(&shadow, values, step.is_in_utc || !values.depend_on_zone(), &step.ties)?;
         let from = format!("{} AS {SOURCE_ALIAS} FORCE INDEX ({})", table.quoted(), quote_name(&sql.key.index.name));
@@ -91,8 +98,15 @@ impl RowCopy {
         let zone = if has_timestamp { "'+00:00'" } else { &step.zone };
         let (checksums, compared) = values.checksum_query(&table.quoted(), &shadow.quoted());
         let is_untouched = sql.untouched_condition(table, values.before);
-        let in_zone =
-            if values.depend_on_zone() { format!("SET STATEMENT time_zone = {zone} FOR ") } else { String::new() };
+        // An ALTER in place leaves values that violate a CHECK, such as '' in a new JSON NOT NULL column. Clients' writes have
+        // passed the table's own checks by the time that they are mirrored.
+        let skips_checks = !validates_checks && !values.after.checks.is_empty() && !tag.starts_with(SWAP_BACK_TAG);
+        let unchecked = if skips_checks { ", check_constraint_checks = 0" } else { "" };
+        let in_zone = match (values.depend_on_zone(), skips_checks) {
+            (true, _) => format!("SET STATEMENT time_zone = {zone}{unchecked} FOR "),
+            (false, true) => "SET STATEMENT check_constraint_checks = 0 FOR ".to_owned(),
+            (false, false) => String::new(),
+        };
         let mut keyless = None;
         let mut mirrors = match (tag.starts_with(SWAP_BACK_TAG), sql.key.counter) {
             (true, Some(_)) => return Err("The new table has no unique key.".to_owned()),
@@ -115,7 +129,7 @@ impl RowCopy {
                 "SET NAMES utf8mb4, SESSION sql_mode = CONCAT_WS(',', NULLIF(@@sql_mode, ''), \
                  'STRICT_ALL_TABLES,NO_AUTO_VALUE_ON_ZERO'), \
                  time_zone = {zone}, foreign_key_checks = 1, unique_checks = 1, innodb_lock_wait_timeout = 1, \
-                 optimizer_switch = 'exists_to_in=off'"
+                 optimizer_switch = 'exists_to_in=off'{unchecked}"
             ),
             mirrors: ["INSERT", "UPDATE", "DELETE"].into_iter().zip(mirrors).map(|it| Mirror::of(tag, it)).collect(),
             parts: Chunks {

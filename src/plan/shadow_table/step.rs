@@ -5,9 +5,10 @@ use std::sync::Arc;
 use super::row_key::Ties;
 use crate::ddl::ast::{AlterTable, Body, Operation, Statement};
 use crate::ddl::model::{Applied, Key, Table, same_name};
-use crate::ddl::{ServerProfile, key_definition, parse};
+use crate::ddl::{Algorithm, Judgement, ServerProfile, key_definition, parse};
 use crate::plan::facts::TableName;
-use crate::plan::method::copy::session::{objections as session_objections, time_zone};
+use crate::plan::method::copy::OWN_DOCUMENT_IDS;
+use crate::plan::method::copy::session::{Copier, draft_prefix, objections as session_objections, time_zone};
 use crate::plan::method::copy::values::Values;
 use crate::sql::{Dialect, quote_name};
 use crate::text::thousands;
@@ -20,6 +21,10 @@ pub struct AlterStep {
     after: Arc<Table>,
     /// The text after `ALTER TABLE name`. Empty if the statement changes only foreign keys.
     clauses: String,
+    /// The migration's settings for those clauses, as `SET STATEMENT .. FOR `.
+    prefix: String,
+    /// The server would hold the rows against the CHECKs, as only ALGORITHM=COPY does.
+    pub(super) validates_checks: bool,
     /// The migration's time zone, as a value for SET.
     pub(super) zone: String,
     pub(super) is_in_utc: bool,
@@ -40,6 +45,7 @@ impl AlterStep {
         text: &str,
         session: &[String],
         applied: &Applied,
+        judgement: &Judgement,
         profile: &ServerProfile,
     ) -> Option<Result<Self, String>> {
         let alter = match &statement.body {
@@ -59,7 +65,7 @@ impl AlterStep {
             .or_else(|| alter?.ignore.then_some("IGNORE drops rows that violate a key."))
             .or_else(|| alter?.operations().find_map(clause_objection))
             .map(str::to_owned)
-            .or_else(|| session_objections(statement, text, session, profile, false).into_iter().next());
+            .or_else(|| session_objections(statement, text, session, profile, Copier::ShadowTable).into_iter().next());
         if let Some(objection) = objection {
             return Some(Err(objection));
         }
@@ -78,6 +84,8 @@ impl AlterStep {
             before,
             after,
             clauses,
+            prefix: draft_prefix(statement, text, session, dialect),
+            validates_checks: judgement.algorithm.is_none_or(|it| it == Algorithm::Copy),
             zone,
             is_in_utc,
             dialect,
@@ -105,7 +113,7 @@ impl AlterStep {
 
     /// This ALTER TABLE for the empty copy `table`; `None` if it changes only foreign keys.
     pub(super) fn statement_on(&self, table: &TableName) -> Option<String> {
-        (!self.clauses.is_empty()).then(|| format!("ALTER TABLE {} {}", table.quoted(), self.clauses))
+        (!self.clauses.is_empty()).then(|| format!("{}ALTER TABLE {} {}", self.prefix, table.quoted(), self.clauses))
     }
 }
 
@@ -117,6 +125,8 @@ fn table_objection(before: &Table, after: &Table) -> Option<&'static str> {
         "Triggers write to it in the application's own transactions, so both tables must be InnoDB."
     } else if any(|table| table.versioning.is_some() || !table.periods.is_empty()) {
         "A copy does not keep a table's history."
+    } else if after.numbers_its_documents() {
+        OWN_DOCUMENT_IDS
     } else if any(has_own_directory) {
         "It would not be in the table's DATA DIRECTORY."
     } else {

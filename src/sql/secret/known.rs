@@ -4,6 +4,7 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
+use std::ops::Bound;
 use std::sync::{PoisonError, RwLock, RwLockReadGuard};
 
 use super::{ANY_VERSION, is_secret_variable_name, literal_ranges, may_hold_secret, names_secret, significant_tokens};
@@ -12,8 +13,8 @@ use crate::sql::{Token, TokenKind};
 const MASK: &str = "***";
 /// A server cuts long values. A beginning of this many bytes is masked like the whole.
 const MIN_MASKED_PREFIX_BYTES: usize = 6;
-/// So that the INSERTs of a dump do not slow down every line of output.
-const MAX_SECRETS: usize = 1_000;
+/// The most secrets that are looked for one by one. With more, as from the INSERTs of a dump, each place of a text is looked up.
+const MAX_SCANNED_SECRETS: usize = 64;
 
 static KNOWN: RwLock<Secrets> = RwLock::new(Secrets::new());
 
@@ -42,9 +43,11 @@ impl Secrets {
         let places = literal_ranges(sql);
         let mut is_secrets_place = false;
         for token in significant_tokens(sql) {
-            let is_masked = |token: Token| places.iter().any(|place| place.contains(&(token.span.end as usize - 1)));
+            let is_masked = |token: Token| {
+                let last = token.span.end as usize - 1;
+                places.get(places.partition_point(|place| place.end <= last)).is_some_and(|place| place.contains(&last))
+            };
             match token.kind {
-                TokenKind::String if self.quoted.len() >= MAX_SECRETS => return,
                 TokenKind::String if is_masked(token) => {
                     let written = token.text(sql).trim_matches(['\'', '"']);
                     for value in [written, &token.unquoted(sql, ANY_VERSION)] {
@@ -75,13 +78,19 @@ impl Secrets {
         }
     }
 
+    /// The sure secrets that a text contains, in their order.
+    fn sure_in(&self, text: &str) -> BTreeSet<&str> {
+        if self.sure.len() <= MAX_SCANNED_SECRETS {
+            return self.sure.iter().map(String::as_str).filter(|secret| text.contains(secret)).collect();
+        }
+        text.char_indices().filter_map(|(at, _)| longest_prefix(&self.sure, &text[at..])).collect()
+    }
+
     fn masked<'t>(&self, text: &'t str) -> Cow<'t, str> {
         let mut text = Cow::Borrowed(text);
         // In reverse, a secret comes before those with which it begins.
-        for secret in self.sure.iter().rev() {
-            if text.contains(secret.as_str()) {
-                text = Cow::Owned(text.replace(secret.as_str(), MASK));
-            }
+        for secret in self.sure_in(&text).into_iter().rev() {
+            text = Cow::Owned(text.replace(secret, MASK));
         }
         text
     }
@@ -101,10 +110,27 @@ impl Secrets {
     }
 }
 
+/// The longest of the values with which a text begins.
+fn longest_prefix<'v>(values: &'v BTreeSet<String>, mut text: &str) -> Option<&'v str> {
+    while text.len() >= MIN_MASKED_PREFIX_BYTES {
+        // A beginning of the text sorts before it, so it is this value, or a part of what this value shares with the text.
+        let before = values.range::<str, _>((Bound::Unbounded, Bound::Included(text))).next_back()?;
+        if text.starts_with(before) {
+            return Some(before);
+        }
+        text = &text[..common_length(text, before)];
+    }
+    None
+}
+
+/// How many bytes two texts share at their beginnings.
+fn common_length(one: &str, other: &str) -> usize {
+    one.chars().zip(other.chars()).take_while(|(one, other)| one == other).map(|(char, _)| char.len_utf8()).sum()
+}
+
 /// The length of the value, or of its beginning, if a quotation consists of that. `text` follows the opening quote.
 fn quoted_length(text: &str, value: &str) -> Option<usize> {
-    let common = text.chars().zip(value.chars()).take_while(|(one, other)| one == other);
-    let length: usize = common.map(|(char, _)| char.len_utf8()).sum();
+    let length = common_length(text, value);
     let after = &text[length..];
     let ends = after.is_empty() || after.starts_with(['\'', '"', '`']) || after.starts_with("...");
     let is_account = after.get(1..).is_some_and(|it| it.starts_with('@'));
@@ -142,7 +168,7 @@ pub(crate) fn unmask_object_names<'n>(names: impl Iterator<Item = &'n str>) {
 }
 
 pub(super) fn contains_known_secret(sql: &str) -> bool {
-    known().sure.iter().any(|secret| sql.contains(secret.as_str()))
+    !known().sure_in(sql).is_empty()
 }
 
 /// Any text, or JSON, as it may leave the program.
@@ -164,6 +190,19 @@ mod tests {
         let secrets = Secrets::of(r#"UPDATE u SET note = 'Since 2020', passwd = MD5('Zq7"x\\y'), pwd = 'state'"#);
         assert_eq!(secrets.masked(r#"Zq7"x\y, Since 2020, state"#), "***, Since 2020, state");
         assert_eq!(secrets.masked(r#"{"state":"is Zq7\"x\\y"}"#), r#"{"state":"is ***"}"#);
+    }
+
+    #[test]
+    fn the_last_secret_of_a_long_file_is_masked_like_the_first() {
+        let mut secrets = Secrets::new();
+        for number in 0..3_000 {
+            secrets.add_statement(&format!("UPDATE client SET name = 'c{number}', api_token = 'Tk{number}xQ9z'"));
+        }
+        assert_eq!(secrets.masked("Tk0xQ9z, é Tk2999xQ9z, Tk3000xQ9z"), "***, é ***, Tk3000xQ9z");
+        assert_eq!(
+            secrets.masked_message("Duplicate entry 'c2999' for key 'name'"),
+            "Duplicate entry '***' for key 'name'"
+        );
     }
 
     #[test]

@@ -8,6 +8,7 @@ use super::inverse::{Inverse, SIMPLE_OPTIONS, has_own_period};
 use super::render::qualified;
 use crate::ddl::ast::{Body, Kind, ObjectName, Operation, PartitionOp, Rename, Statement};
 use crate::ddl::model::{Applied, Table};
+use crate::ddl::model::{BaseType, Column};
 use crate::ddl::{Loss, Lost, parse};
 use crate::sql::Dialect;
 
@@ -231,6 +232,16 @@ fn why_no_clause_restores(before: &Table, after: &Table) -> Option<&'static str>
         && old.partitions.iter().any(|one| new.partitions.iter().all(|other| other.name != one.name))
     {
         return Some("The history in the partition is gone; only a backup brings it back.");
+    }
+    let was_short_text = |new: &Column| {
+        let old = before.column_by_id(new.id).map(|old| &old.data_type);
+        old.is_some_and(|old| matches!(old.base, BaseType::Char | BaseType::VarChar) && old.length < Some(36))
+    };
+    if after.columns.iter().any(|new| new.data_type.base == BaseType::Uuid && was_short_text(new)) {
+        return Some(
+            "A UUID has 36 characters as text, too many for the old type. To get back, make the column CHAR(36), take out the \
+             hyphens with an UPDATE, and then shorten it.",
+        );
     }
     let aria = |table: &Table| table.options.engine.eq_ignore_ascii_case("aria");
     if aria(after) && !aria(before) {

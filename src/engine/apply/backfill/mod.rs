@@ -25,6 +25,7 @@ pub(crate) mod chunk_size;
 mod chunks;
 mod clients_values;
 mod copy_session;
+mod history;
 mod marks;
 mod objections;
 mod postponed;
@@ -115,7 +116,7 @@ pub(crate) async fn with_progress(cx: &mut Context<'_>, statements: &[&PlannedSt
     let Ok(marks) = Marks::of(cx, statements.first().map_or(0, |first| first.index)).await else { return fault };
     let Ok(observer) = cx.nodes.writer_observer().await else { return fault };
     match marks.read(observer).await {
-        Ok(None) => Fault { left_nothing: true, ..fault },
+        Ok(None) => Fault { left_nothing: !statements.iter().any(|it| history::is_deleted_by(it)), ..fault },
         // Only a chunked statement sets `last`. It has committed nothing until `upto` is set.
         Ok(Some(mark)) if !mark.last.is_empty() => Fault { left_nothing: mark.upto.is_none(), ..fault },
         Ok(Some(mark)) => Fault { next_statement: mark.next_statement(), ..fault },
@@ -150,6 +151,7 @@ async fn run_as_planned(cx: &mut Context<'_>, statements: &[&PlannedStatement]) 
     if statements.iter().any(|statement| statement.execute.is_empty()) {
         return Err(withheld_text_error(first, marks.read(cx.nodes.writer_observer().await?).await?));
     }
+    let old_versions = if statements.len() == 1 { Box::pin(history::delete_oldest(cx, first)).await? } else { 0 };
     let divisible = first.rows().filter(|rows| statements.len() == 1 && rows.parts.is_some());
     let commits_itself = statements.iter().filter_map(|one| one.rows()).any(RowWork::commits_itself);
     let mut attempts = Attempts { was_too_large: cx.request.was_too_large, ..Attempts::default() };
@@ -214,6 +216,7 @@ async fn run_as_planned(cx: &mut Context<'_>, statements: &[&PlannedStatement]) 
             }
         }
     };
+    let count = Count { changed: count.changed + old_versions, matched: count.matched + old_versions, ..count };
     if cx.request.values.is_some() {
         cx.request.rows_left.set(RowsLeft {
             values: open.values().await?,

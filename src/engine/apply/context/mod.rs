@@ -11,6 +11,7 @@ pub(crate) mod timings;
 pub(crate) mod tool_request;
 pub(crate) mod warning;
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::nodes::Nodes;
@@ -56,6 +57,8 @@ pub(crate) struct Context<'a> {
     /// A statement was held back because its table has grown too large for TOI.
     pub(crate) outgrown: bool,
     pub(crate) copy: CopyState,
+    /// The numbers of the row changes that have changed no row.
+    pub(crate) idle_row_changes: BTreeSet<usize>,
 }
 
 impl<'a> Context<'a> {
@@ -81,6 +84,7 @@ impl<'a> Context<'a> {
             timings: Timings::default(),
             aborts: AbortCounter::default(),
             outgrown: false,
+            idle_row_changes: BTreeSet::new(),
             copy: CopyState::default(),
         }
     }

@@ -1,14 +1,17 @@
 //! Notes what a run of files does to its tables, so that a later restore from a backup is noticed.
 
+use std::collections::BTreeSet;
+
 use crate::cluster::facts::table_marks::{TableIds, table_marks};
 use crate::cluster::{ClusterError, Connector, Session};
+use crate::engine::apply::context::Context;
 use crate::failure::Failure;
 use crate::plan::Plan;
 use crate::plan::files::footprint::{RunFootprint, TableMarks};
 
 /// The footprint of a run that has done nothing yet. `None` if it has no files, or its tables cannot be read.
 pub(crate) async fn footprint_before_run(plan: &Plan, connector: &Connector) -> Option<RunFootprint> {
-    let mut footprint = RunFootprint::of(plan);
+    let mut footprint = RunFootprint::of(plan, &BTreeSet::new());
     footprint.node.clone_from(plan.nodes.first().filter(|_| !footprint.tables.is_empty())?);
     let (_, marks) = marks_now(&footprint, connector).await?;
     footprint.tables.iter_mut().zip(marks).for_each(|(table, marks)| table.before = marks);
@@ -16,7 +19,13 @@ pub(crate) async fn footprint_before_run(plan: &Plan, connector: &Connector) -> 
 }
 
 /// Completes a footprint with the tables as they are now.
-pub(super) async fn complete_footprint(mut footprint: RunFootprint, connector: &Connector) -> Option<RunFootprint> {
+pub(super) async fn complete_footprint(mut footprint: RunFootprint, cx: &Context<'_>) -> Option<RunFootprint> {
+    let connector = &cx.nodes.connector;
+    // A row change that has changed no row is no evidence of anything.
+    for unchanged in RunFootprint::of(cx.plan, &cx.idle_row_changes).tables.iter().filter(|it| !it.changes_rows) {
+        let own = footprint.tables.iter_mut().filter(|it| it.table == unchanged.table && it.tenant == unchanged.tenant);
+        own.for_each(|it| it.changes_rows = false);
+    }
     if connector.node(&footprint.node).is_err() {
         footprint.node.clone_from(&connector.nodes().first()?.name);
     }

@@ -129,7 +129,7 @@ async fn conclude(executor: Executor<'_>, machine: &Machine, facts: Facts, mut e
         add_sentence(&mut ending, &stall);
     }
     let footprint = match footprint {
-        Some(begun) if !keeps_footprint => footprint::complete_footprint(begun, &cx.nodes.connector).await,
+        Some(begun) if !keeps_footprint => footprint::complete_footprint(begun, &cx).await,
         kept => kept,
     };
     let standing = (!ending.outcome.is_final())

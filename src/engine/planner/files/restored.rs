@@ -1,7 +1,10 @@
-//! Refuses to believe the journal's record of files where a restore has undone them, and sets it back on request.
+//! Refuses to believe the journal's record of files where a restore may have undone them, and takes the user's answer.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+
+use serde::{Deserialize, Serialize};
+use serde_json::json;
 
 use super::Selector;
 use crate::cluster::facts::table_marks::{TableIds, table_marks};
@@ -9,21 +12,23 @@ use crate::cluster::journal::Journal;
 use crate::cluster::{ClusterError, Session};
 use crate::engine::planner::cluster_state::unobservable_failure;
 use crate::failure::Failure;
-use crate::plan::files::footprint::{Evidence, NOT_RESTORED, RESTORED, RunFootprint};
+use crate::plan::files::footprint::{NOT_RESTORED, RESTORED, RunFootprint, TableFootprint};
 use crate::plan::files::ledger::Ledger;
 use crate::plan::files::planned::{FileState, PlannedFile};
+use crate::plan::files::restore::{Doubt, Sign, Today, Verdict, judge};
 use crate::sql::TableName;
 
 /// The most footprints that one query reads.
-const LARGEST_PAGE: usize = 200;
+const PAGE: usize = 200;
+/// The journal's list of [`NotRestored`].
+const ANSWERS_LIST: &str = "not-restored";
 
-/// What the tables of one database say of one run.
-struct Verdict {
-    evidence: Evidence,
-    /// A table that gives this evidence.
-    table: TableName,
-    /// A table that still has the run's changes.
-    intact: Option<TableName>,
+/// The user's word that a database was not restored. It holds for the tables up to this id on this node.
+#[derive(Serialize, Deserialize)]
+struct NotRestored {
+    database: String,
+    node: String,
+    highest_id: u64,
 }
 
 /// Reads each run's footprint and each node's ids once, however many tenants ask.
@@ -32,6 +37,8 @@ struct Inquiry<'a> {
     journal: &'a mut Journal,
     footprints: BTreeMap<String, Option<RunFootprint>>,
     nodes: BTreeMap<String, (Session, TableIds)>,
+    /// `None` until they are needed.
+    answers: Option<Vec<NotRestored>>,
 }
 
 impl Selector<'_> {
@@ -45,19 +52,29 @@ impl Selector<'_> {
         journal: &mut Journal,
         ledgers: Vec<(&String, &mut Ledger)>,
     ) -> Result<Vec<PlannedFile>, Failure> {
-        let accepts = |code: &str| self.request.accepted.iter().any(|it| it == code);
-        let mut inquiry = Inquiry { selector: self, journal, footprints: BTreeMap::new(), nodes: BTreeMap::new() };
+        let (footprints, nodes) = (BTreeMap::new(), BTreeMap::new());
+        let mut inquiry = Inquiry { selector: self, journal, footprints, nodes, answers: None };
         let mut undone = Vec::new();
-        for (database, ledger) in ledgers.into_iter().filter(|_| !accepts(NOT_RESTORED)) {
-            let runs = ledger.runs();
-            let Some((oldest, verdict)) = inquiry.oldest_undone(database, &runs).await.map_err(unobservable_failure)?
-            else {
-                continue;
+        for (database, ledger) in ledgers {
+            let runs = Vec::from_iter(ledger.runs().into_iter().rev());
+            let verdict = inquiry.verdict(database, ledger, &runs).await.map_err(unobservable_failure)?;
+            let (doubt, is_sure) = match verdict {
+                Verdict::Applied => continue,
+                Verdict::Undone { point, table } => {
+                    (Doubt { points: vec![point], sign: Sign::Earlier, table, intact: None }, true)
+                }
+                Verdict::Unclear(doubt) => (doubt, false),
             };
-            if !accepts(RESTORED) {
-                return Err(refusal(database, &runs[oldest], &verdict));
+            let points = &doubt.points;
+            if self.accepts(NOT_RESTORED) {
+                inquiry.remember_not_restored(database).await.map_err(unobservable_failure)?;
+                continue;
             }
-            let records = ledger.forget(&runs[..=oldest]);
+            let named = points.iter().find(|point| self.accepts(&format!("{RESTORED}@{}", runs[**point])));
+            let Some(point) = named.or(points.first().filter(|_| self.accepts(RESTORED))) else {
+                return Err(refusal(database, &runs, &doubt, is_sure));
+            };
+            let records = ledger.forget(&runs[*point..]);
             undone.extend(records.iter().map(|it| PlannedFile::new(database, &it.id, it.in_folder, FileState::Undone)));
         }
         for (session, _) in inquiry.nodes.into_values() {
@@ -65,82 +82,151 @@ impl Selector<'_> {
         }
         Ok(undone)
     }
+
+    fn accepts(&self, answer: &str) -> bool {
+        self.request.accepted.iter().any(|it| it == answer)
+    }
 }
 
 impl Inquiry<'_> {
-    /// The place in `runs`, which begin with the newest, of the oldest one whose changes the database seems to lack.
-    async fn oldest_undone(
-        &mut self,
-        database: &str,
-        runs: &[String],
-    ) -> Result<Option<(usize, Verdict)>, ClusterError> {
-        let mut found = None;
-        for (place, run) in runs.iter().enumerate() {
-            if !self.footprints.contains_key(run) {
-                // The newest run mostly decides, so the pages begin small and double.
-                let end = runs.len().min(place + place.clamp(1, LARGEST_PAGE));
-                self.footprints.extend(self.journal.footprints(&runs[place..end]).await?);
-            }
-            match self.verdict(database, run).await? {
-                None => {}
-                Some(Verdict { evidence: Evidence::Applied, .. }) => break,
-                // Nothing shows that the dump is older than this run too.
-                Some(Verdict { evidence: Evidence::Unclear, .. }) if found.is_some() => {}
-                Some(verdict) => found = Some((place, verdict)),
-            }
+    /// `runs` are those of the ledger, oldest first.
+    async fn verdict(&mut self, database: &str, ledger: &Ledger, runs: &[String]) -> Result<Verdict, ClusterError> {
+        let unread = Vec::from_iter(runs.iter().filter(|run| !self.footprints.contains_key(*run)).cloned());
+        for page in unread.chunks(PAGE) {
+            self.footprints.extend(self.journal.footprints(page).await?);
         }
-        Ok(found)
+        let footprints =
+            Vec::from_iter(runs.iter().map(|run| self.footprints[run].as_ref().map(|it| it.of_tenant(database))));
+        let is_known = |run: &usize| footprints[*run].is_some();
+        // A run of a folder begins with this check, so what was replaced before the last one is not in question.
+        let checked = (0..runs.len()).rev().filter(is_known).find(|run| ledger.has_folder_run(&runs[*run]));
+        let today = self.today(database, &footprints, checked.unwrap_or(0)).await?;
+        let tables = |footprint| Option::iter(footprint).flat_map(|it: &RunFootprint| &it.tables).collect();
+        Ok(judge(&Vec::from_iter(footprints.iter().map(tables)), &today))
     }
 
-    /// `None` if the tables say nothing of the run.
-    async fn verdict(&mut self, database: &str, run: &str) -> Result<Option<Verdict>, ClusterError> {
-        let Some(footprint) = &self.footprints[run] else { return Ok(None) };
-        let Selector { connector, node, .. } = self.selector;
-        // Ids differ between nodes. On another node the marks alone decide.
-        let node = connector.node(&footprint.node).unwrap_or(node);
-        let (session, ids) = match self.nodes.entry(node.name.clone()) {
+    /// What has become of the runs' tables, and of the database's other ones, since the run in the place `checked`.
+    async fn today(
+        &mut self,
+        database: &str,
+        footprints: &[Option<RunFootprint>],
+        checked: usize,
+    ) -> Result<BTreeMap<TableName, Today>, ClusterError> {
+        let known = || footprints.iter().enumerate().filter_map(|(run, footprint)| Some((run, footprint.as_ref()?)));
+        let Some((_, since)) = known().find(|(run, _)| *run >= checked) else { return Ok(BTreeMap::new()) };
+        let mut last: BTreeMap<&TableName, (usize, &str, &TableFootprint)> = BTreeMap::new();
+        for (run, footprint) in known() {
+            last.extend(footprint.tables.iter().map(|it| (&it.table, (run, footprint.node.as_str(), it))));
+        }
+        let mut tables = self.node(&since.node).await?.1.tables_of(database);
+        tables.extend(last.keys().copied().cloned());
+        let (mut today, mut replaced) = (BTreeMap::new(), Vec::new());
+        for table in tables {
+            let is_as_left = match last.get(&table) {
+                // Without an id nothing shows that it was replaced, and clients may have written its old values since.
+                Some((run, _, own)) if *run < checked && own.after.exists() && own.after.id.is_none() => continue,
+                Some((_, node, own)) => own.is_same_table_as_after(self.node(node).await?.1.of(&table)),
+                None => false,
+            };
+            if !is_as_left
+                && !self.is_older(&table, &since.node, since.highest_id).await?
+                && !self.is_cleared(database, &table).await?
+            {
+                replaced.push(table);
+                continue;
+            }
+            let mut since = footprints.len();
+            for (run, footprint) in known().filter(|_| !last.contains_key(&table)) {
+                if self.is_older(&table, &footprint.node, footprint.highest_id).await? {
+                    since = run + 1;
+                    break;
+                }
+            }
+            today.insert(table, Today::Kept { since });
+        }
+        let has_row_change =
+            |table: &TableName| known().flat_map(|(_, it)| &it.tables).any(|it| it.table == *table && it.changes_rows);
+        let asked = Vec::from_iter(replaced.iter().map(|table| (table, has_row_change(table))));
+        if !asked.is_empty() {
+            let (session, ids) = self.node(&since.node).await?;
+            let marks = table_marks(session, &asked, ids).await?;
+            today.extend(replaced.iter().cloned().zip(marks.into_iter().map(Today::Replaced)));
+        }
+        Ok(today)
+    }
+
+    /// Ids differ between nodes, so they are read where they were noted. On another node the marks alone decide.
+    async fn node(&mut self, name: &str) -> Result<&mut (Session, TableIds), ClusterError> {
+        let node = self.selector.connector.node(name).unwrap_or(self.selector.node);
+        Ok(match self.nodes.entry(node.name.clone()) {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(place) => {
-                let mut session = connector.observer(node).await?;
+                let mut session = self.selector.connector.observer(node).await?;
                 let ids = TableIds::read(&mut session).await?;
                 place.insert((session, ids))
             }
-        };
-        let mut found = Vec::new();
-        for own in footprint.tables.iter().filter(|it| it.tenant.as_deref().is_none_or(|name| name == database)) {
-            let evidence = if own.is_same_table_as_after(ids.of(&own.table)) {
-                own.evidence(&own.after)
-            } else {
-                own.evidence(&table_marks(session, &[(&own.table, own.changes_rows)], ids).await?[0])
-            };
-            // One table that is gone or rebuilt may be a DBA's work. A restore replaces them all.
-            let is_all_new = || footprint.highest_id.is_some_and(|id| ids.are_all_above(&own.table.database, id));
-            if evidence >= Evidence::Applied || evidence != Evidence::None && is_all_new() {
-                found.push((evidence, &own.table));
-            }
+        })
+    }
+
+    /// Whether a table is the one that was there when this was the node's highest id.
+    async fn is_older(&mut self, table: &TableName, node: &str, highest_id: Option<u64>) -> Result<bool, ClusterError> {
+        Ok(self.node(node).await?.1.of(table).is_some_and(|id| Some(id) <= highest_id))
+    }
+
+    async fn answers(&mut self) -> Result<&mut Vec<NotRestored>, ClusterError> {
+        if self.answers.is_none() {
+            let entries = self.journal.entries(ANSWERS_LIST).await?.into_iter();
+            self.answers = Some(entries.filter_map(|(_, body)| serde_json::from_value(body).ok()).collect());
         }
-        let intact = found.iter().find(|(evidence, _)| *evidence == Evidence::Applied).map(|(_, it)| (*it).clone());
-        Ok(found.into_iter().max().map(|(evidence, table)| Verdict { evidence, table: table.clone(), intact }))
+        Ok(self.answers.get_or_insert_default())
+    }
+
+    /// Whether the user has said of this very table that it was not restored, and does not say otherwise now.
+    async fn is_cleared(&mut self, database: &str, table: &TableName) -> Result<bool, ClusterError> {
+        let is_revoked = self.selector.request.accepted.iter().any(|it| it.split('@').next() == Some(RESTORED));
+        let answer = self.answers().await?.iter().rfind(|answer| answer.database == database && !is_revoked);
+        let Some((node, highest_id)) = answer.map(|it| (it.node.clone(), it.highest_id)) else { return Ok(false) };
+        self.is_older(table, &node, Some(highest_id)).await
+    }
+
+    async fn remember_not_restored(&mut self, database: &str) -> Result<(), ClusterError> {
+        let node = self.selector.node.name.clone();
+        let Some(highest_id) = self.node(&node).await?.1.highest().filter(|_| self.selector.request.to_run) else {
+            return Ok(());
+        };
+        let answer = NotRestored { database: database.to_owned(), node, highest_id };
+        let (body, answers) = (json!(answer), self.answers().await?);
+        answers.push(answer);
+        let seq = answers.len() as u64;
+        self.journal.append(ANSWERS_LIST, seq, &body).await
     }
 }
 
-fn refusal(database: &str, run: &str, Verdict { evidence, table, intact }: &Verdict) -> Failure {
-    let sign = match evidence {
-        Evidence::Missing => format!("all tables were replaced since, and {table} is missing"),
-        Evidence::Unclear => format!("all tables were replaced since, and {table} may lack its row changes"),
-        _ => format!("{table} was replaced since, and is as it was before that run"),
+fn refusal(database: &str, runs: &[String], Doubt { points, sign, table, intact }: &Doubt, is_sure: bool) -> Failure {
+    let run = &runs[points[0]];
+    let sign = match sign {
+        Sign::Missing => format!("all older tables were replaced since, and {table} is missing"),
+        Sign::Silent => format!("all older tables were replaced since, and {table} may lack its row changes"),
+        Sign::Earlier => format!("{table} was replaced since, and is as it was before that run"),
     };
-    let refusal = Failure::refused(format!(
-        "`{database}` seems to have been restored from a backup. The journal has run {run} as applied there, but {sign}. \
-         Nothing was changed."
+    let mut refusal = Failure::refused(format!(
+        "`{database}` {} have been restored from a backup. The journal has run {run} as applied there, but {sign}. Nothing was changed.",
+        if is_sure { "seems to" } else { "may" }
     ))
-    .hint(format!("If it was restored, `--accept {RESTORED}` takes the files of that run and of later ones as not applied."))
-    .hint(format!("If it was not, add `--accept {NOT_RESTORED}`."));
-    match (evidence, intact) {
-        (Evidence::Undone | Evidence::Missing, None) => refusal.again_with(format!("--accept {RESTORED}")),
-        (Evidence::Undone, Some(intact)) => refusal
-            .hint(format!("{intact} still has that run's changes, and would get them twice. Restore it too."))
-            .next(format!("schema history {run}")),
-        _ => refusal.next(format!("schema history {run}")),
+    .hint(format!("If it was restored, `--accept {RESTORED}` takes the files of that run and of later ones as not applied."));
+    for older in points[1..].iter().take(5).map(|point| &runs[*point]) {
+        refusal = refusal
+            .hint(format!("If the dump is older than run {older} too, give `--accept {RESTORED}@{older}` instead."));
+    }
+    if let Some(intact) = intact {
+        refusal = refusal.hint(format!("{intact} still has the row changes of those runs, and would get them twice."));
+    }
+    let refusal = refusal.hint(format!(
+        "If it was not restored, add `--accept {NOT_RESTORED}`. That answer holds until the tables are replaced again."
+    ));
+    if is_sure {
+        refusal.again_with(format!("--accept {RESTORED}"))
+    } else {
+        refusal.next(format!("schema history {run}"))
     }
 }

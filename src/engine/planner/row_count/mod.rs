@@ -9,7 +9,9 @@ use std::time::{Duration, Instant};
 pub(in crate::engine) use cascades::child_count_sql;
 pub(in crate::engine) use chunk_objections::ChunkCandidate;
 
+use crate::cluster::facts::row_history;
 use crate::cluster::{ClusterError, Connector, Node, Session, quote_name};
+use crate::dml::DeleteHistory;
 use crate::dml::{Head, MatchedRows, written_rows_query};
 use crate::engine::scratch::session::{self, only_reads};
 use crate::plan::facts::{TableFacts, TableName};
@@ -142,6 +144,20 @@ impl Counter<'_> {
             (is_few, expected, row_bytes);
     }
 
+    /// DELETE HISTORY runs in steps of time, so its largest write set is that of the versions that ended together.
+    async fn count_history(&self, session: &mut Session, analysis: &mut Analysis) {
+        let statement = DeleteHistory::read(&analysis.source.sql, analysis.dialect);
+        let (Some(statement), Some(table)) = (statement, analysis.effect.names.first()) else { return };
+        let Some((all, together)) = row_history::count(session, table, statement, self.limit.as_secs_f64()).await
+        else {
+            return;
+        };
+        let largest =
+            if analysis.backfill.rows.as_ref().is_some_and(|it| it.transaction.is_some()) { all } else { together };
+        analysis.backfill.deletes.iter_mut().for_each(|deletion| deletion.rows = Some(all));
+        (analysis.backfill.expected, analysis.backfill.few) = (Some(largest), largest <= MAX_ROWS_PER_TRANSACTION);
+    }
+
     /// An UPDATE or DELETE changes no more rows than its tables have.
     fn most_changed(&self, analysis: &Analysis) -> u64 {
         let inserts = Head::read(&analysis.source.sql, analysis.dialect).is_none_or(|head| head.verb.inserts());
@@ -208,7 +224,9 @@ pub(super) async fn count_rows(
             )
             .await;
         }
-        if is_wanted(analysis) {
+        if is_wanted(analysis) && DeleteHistory::read(&analysis.source.sql, analysis.dialect).is_some() {
+            Box::pin(counter.count_history(session, analysis)).await;
+        } else if is_wanted(analysis) {
             Box::pin(counter.count(session, analysis)).await;
             // Today's tables say nothing about those that an earlier statement has changed.
             if !analysis.backfill.few && !has_ddl && !analysis.effect.tables.iter().any(|table| changed.contains(table))

@@ -1,6 +1,7 @@
 //! The tables that a plan concerns, as every node defines them.
 
 pub(super) mod busy;
+pub(super) mod unpacked;
 
 use std::collections::BTreeMap;
 use std::time::Duration;

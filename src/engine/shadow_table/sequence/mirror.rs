@@ -5,6 +5,7 @@ use super::side_effects::exact_alter;
 use super::triggers::{drop_temporary, make_mirrors};
 use super::{Halt, Sequence, Site, drop_table, session_setup_for};
 use crate::cluster::ClusterError;
+use crate::cluster::facts::stopwords::Stopwords;
 use crate::engine::shadow_table::surroundings::{definition, show_create};
 use crate::ordering::{NodeDdl, comment_for_all_servers};
 use crate::plan::facts::TableName;
@@ -33,7 +34,8 @@ impl Sequence<'_> {
         drop_table(site, &draft).await?;
         // Today's `sql_mode` may refuse the old definition, such as the zero date that the change is to remove.
         let lenient = setup.set("sql_mode = ''");
-        let create = format!("CREATE TABLE {} LIKE {}", draft.quoted(), table.table.quoted());
+        let prefix = stopwords(site, &table.table).await?.as_ref().map(Stopwords::prefix).unwrap_or_default();
+        let create = format!("{prefix}CREATE TABLE {} LIKE {}", draft.quoted(), table.table.quoted());
         if is_draft_made_locally(site).await? {
             site.on_each_node(&NodeDdl::for_all(site.node_count(), &lenient, &create)).await?;
         } else {
@@ -42,6 +44,7 @@ impl Sequence<'_> {
         for alter in &table.alters {
             site.everywhere(&setup.and(&self.migration_setup), alter).await?;
         }
+        let as_altered = stopwords(site, &draft).await?;
         self.link_draft(site, table).await?;
         let first = show_create(site.writer().await?, &draft).await?;
         for node in 0..site.node_count() {
@@ -60,6 +63,13 @@ impl Sequence<'_> {
         if let Some(late) = &table.late_indexes {
             let sql = format!("ALTER TABLE {} {}", draft.quoted(), late.drop_clauses());
             site.everywhere(&setup.and(&self.migration_setup), &sql).await?;
+        }
+        // Beside a long unique key each further ALTER rebuilds the draft.
+        if let Some(wanted) = as_altered
+            && stopwords(site, &draft).await?.as_ref() != Some(&wanted)
+        {
+            let sql = exact_alter(site.writer().await?, &draft, "FORCE").await?;
+            site.everywhere(&setup, &format!("{}{sql}", wanted.prefix())).await?;
         }
         Ok(())
     }
@@ -146,6 +156,12 @@ pub(super) async fn check_shape(site: &mut impl Site, table: &ShadowTable, made:
         return Ok(());
     };
     Err(Fault::of_copy(format!("The shadow table of {} differs from the plan: {why}.", table.table)).into())
+}
+
+/// The stopwords of a table that has a FULLTEXT index.
+async fn stopwords(site: &mut impl Site, table: &TableName) -> Result<Option<Stopwords>, ClusterError> {
+    let session = site.writer().await?;
+    if definition(session, table).await?.has_fulltext() { Stopwords::of(session, table).await } else { Ok(None) }
 }
 
 /// Whether a table has a long unique key. Even a new counter copies it then (10.11.19), so it gets that while it is empty.

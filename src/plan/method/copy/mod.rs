@@ -24,3 +24,7 @@ pub(crate) fn shape(table: &Table) -> Vec<String> {
     });
     columns.chain(keys).collect()
 }
+
+/// Why no copy with triggers can fill a table that has a FULLTEXT index and a column FTS_DOC_ID.
+pub(crate) const OWN_DOCUMENT_IDS: &str =
+    "InnoDB takes the values of FTS_DOC_ID only in rising order, and a copy writes old rows after clients' new ones.";

@@ -3,48 +3,8 @@
 use crate::ddl::ast::{Assignment, Body, Scope, Statement};
 use crate::ddl::rewrite::safe_conversions::{mode_words, unlisted_mode};
 use crate::ddl::{ServerProfile, parse};
+use crate::plan::{InCopy, SessionVariable};
 use crate::sql::{Dialect, TokenKind, tokens};
-
-/// Settings that decide nothing about the definition or the rows that ALTER TABLE leaves.
-const HARMLESS_SETTINGS: &[&str] = &[
-    "autocommit",
-    "character_set_results",
-    "completion_type",
-    "group_concat_max_len",
-    "innodb_lock_wait_timeout",
-    "interactive_timeout",
-    "lock_wait_timeout",
-    "long_query_time",
-    "max_error_count",
-    "max_heap_table_size",
-    "max_join_size",
-    "max_statement_time",
-    "net_read_timeout",
-    "net_write_timeout",
-    "note_verbosity",
-    "sort_buffer_size",
-    "sql_big_selects",
-    "sql_notes",
-    "sql_quote_show_create",
-    "sql_safe_updates",
-    "sql_select_limit",
-    "sql_warnings",
-    "tmp_table_size",
-    "transaction_isolation",
-    "tx_isolation",
-    // InnoDB checks unique keys in ALTER TABLE all the same.
-    "unique_checks",
-    "wait_timeout",
-    "wsrep_retry_autocommit",
-    "wsrep_sync_wait",
-];
-
-/// Settings that the run reads from the migration's session and gives to the tool's. TOI carries them to the other nodes.
-const CARRIED_SETTINGS: &[&str] = &["foreign_key_checks", "sql_mode"];
-
-/// Settings that say how the text of a statement is read. The tool sends it in utf8mb4.
-const CHARSET_SETTINGS: &[&str] =
-    &["character_set_client", "character_set_connection", "collation_connection", "names"];
 
 /// The name and the last value of each setting, and whether it stands in SET STATEMENT.
 fn settings_in_force(
@@ -79,26 +39,47 @@ pub(crate) fn time_zone(statement: &Statement, text: &str, session: &[String], d
     matches!(tokens(&zone, dialect)[..], [only] if only.kind != TokenKind::Variable).then_some(zone)
 }
 
+/// What copies the table.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Copier {
+    ShadowTable,
+    PtOsc { converts_by_zone: bool },
+}
+
+/// The `SET STATEMENT .. FOR ` under which an empty shadow table is altered, or nothing.
+pub(crate) fn draft_prefix(statement: &Statement, text: &str, session: &[String], dialect: Dialect) -> String {
+    let is_for_draft = |name: &str| SessionVariable::named(name).is_some_and(|it| it.in_copy == InCopy::Draft);
+    let settings =
+        settings_in_force(statement, text, session, dialect).into_iter().filter(|(name, ..)| is_for_draft(name));
+    let settings = Vec::from_iter(settings.map(|(name, value, _)| format!("{name} = {value}")));
+    if settings.is_empty() { String::new() } else { format!("SET STATEMENT {} FOR ", settings.join(", ")) }
+}
+
 /// Why a table copy, in its own session, could differ from ALTER TABLE in the migration's. `session` holds the SET statements in
-/// force. `zoned`: a copied value depends on the time zone.
+/// force.
 pub(crate) fn objections(
     statement: &Statement,
     text: &str,
     session: &[String],
     profile: &ServerProfile,
-    zoned: bool,
+    copier: Copier,
 ) -> Vec<String> {
     let dialect = profile.settings.dialect;
     let settings = settings_in_force(statement, text, session, dialect);
-    let reaches = |(name, value, own): &&(String, String, bool)| match name.as_str() {
-        _ if value.eq_ignore_ascii_case("default") => true,
-        name if CHARSET_SETTINGS.contains(&name) => {
-            let needed = if text.chars().any(|char| char.len_utf8() == 4) { "utf8mb4" } else { "utf8" };
-            text.is_ascii() || value.trim_matches(['\'', '"']).to_ascii_lowercase().starts_with(needed)
+    let reaches = |(name, value, own): &&(String, String, bool)| {
+        let Some(variable) = SessionVariable::named(name) else { return false };
+        match variable.in_copy {
+            _ if value.eq_ignore_ascii_case("default") || !variable.is_read_by(statement) => true,
+            InCopy::Needless => true,
+            InCopy::Session => !own,
+            InCopy::Draft => copier == Copier::ShadowTable && !value.contains('@'),
+            InCopy::Charset => {
+                let needed = if text.chars().any(|char| char.len_utf8() == 4) { "utf8mb4" } else { "utf8" };
+                text.is_ascii() || value.trim_matches(['\'', '"']).to_ascii_lowercase().starts_with(needed)
+            }
+            InCopy::Zone => copier != Copier::PtOsc { converts_by_zone: true },
+            InCopy::Lost => false,
         }
-        // The triggers would convert in the zone of each client.
-        "time_zone" => !zoned,
-        name => HARMLESS_SETTINGS.contains(&name) || CARRIED_SETTINGS.contains(&name) && !own,
     };
     let named = settings.iter().filter(|setting| !reaches(setting)).map(|(name, value, _)| {
         let set = if name == "names" { format!("NAMES {value}") } else { format!("{name} = {value}") };

@@ -43,6 +43,7 @@ use super::copy::{session, shape};
 use crate::ddl::ast::{AlterTable, Body, KeyType, Operation, Statement};
 use crate::ddl::model::{Applied, Catalog, Key, Settings, Table};
 use crate::ddl::{Condition, Reason, ServerProfile};
+use crate::plan::method::copy::OWN_DOCUMENT_IDS;
 use crate::reason_code::ReasonCode;
 use crate::sql::quote_name as quote;
 use crate::text::shell_word;
@@ -98,8 +99,8 @@ pub(crate) fn table_copy(
     }
     let values =
         applied.before.as_deref().zip(applied.after.as_deref()).map(|(before, after)| Values { before, after });
-    let mut of_session =
-        session::objections(statement, text, session, profile, values.is_none_or(Values::depend_on_zone));
+    let copier = session::Copier::PtOsc { converts_by_zone: values.is_none_or(Values::depend_on_zone) };
+    let mut of_session = session::objections(statement, text, session, profile, copier);
     of_session.extend(session::sql_mode_objection(&profile.sql_mode));
     of_session.dedup();
     for why in of_session {
@@ -357,6 +358,9 @@ fn table_objections(before: &Table, after: &Table) -> Vec<Objection> {
     }
     if before.versioning.is_some() || !before.periods.is_empty() {
         found.push("A copy through triggers does not keep a table's history.");
+    }
+    if after.numbers_its_documents() {
+        found.push(OWN_DOCUMENT_IDS);
     }
     if before.clustered_key().is_none() || after.clustered_key().is_none() {
         found.push(
