@@ -64,6 +64,7 @@ reason_codes! {
     NoQuietMoment "no-quiet-moment",
     CannotRoll "cannot-roll",
     CollationLost "collation-lost",
+    StopwordsLost "stopwords-lost",
     ClusterHang "cluster-hang",
     ConnectedTables "connected-tables",
     IndexesLast "indexes-last",

@@ -7,9 +7,9 @@ use sqlparser::ast::{self, Expr, ObjectName, TableFactor, Visit, Visitor};
 use super::SessionUse;
 use super::allowed::WhyNotDivisible;
 use super::chunkable::{Divisible, divisible};
+use super::history::DeleteHistory;
 use super::parser::{Name, name, targets};
 use super::tree::{HasColumn, Joined, Target, Tree};
-use super::history::DeleteHistory;
 use crate::ddl::model::same_name;
 use crate::sql::{Dialect, Function, abridged, tokens};
 

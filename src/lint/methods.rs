@@ -4,10 +4,10 @@ use std::cell::LazyCell;
 use std::collections::BTreeMap;
 
 use super::{By, Finding, ParsedFile, Problem, Unit};
-use crate::reason_code::ReasonCode;
 use crate::migration::{Direction, MigrationFile, Text};
 use crate::plan::facts::TableFacts;
 use crate::plan::{Analyzer, Keeping, Method, Plan, PlannedStatement, Situation, build};
+use crate::reason_code::ReasonCode;
 
 /// A file with more clauses and statements is not planned. Planning takes more than linear time.
 const MOST_CLAUSES: usize = 200;

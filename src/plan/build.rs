@@ -21,6 +21,7 @@ use super::{
     WRITE_STALL, copy_seconds, decide, max_unchunked_rows, passes, roll_seconds, side_effect, verify_rows, watch,
 };
 use crate::ddl::ast::Kind;
+use crate::ddl::model::Table;
 use crate::ddl::{Lost, Moves, Reason};
 use crate::ordering::CLUSTER_HANG;
 use crate::reason_code::ReasonCode;
@@ -135,7 +136,11 @@ fn planned(mut analysis: Analysis, mut decision: Decision, situation: &Situation
         alternatives.extend(split.as_ref().map(proposal));
     }
     let (destroys, deletes) = losses(&analysis, &decision, situation);
-    let reasons = reasons(&analysis, &decision, &destroys, deletes.as_ref());
+    let mut reasons = reasons(&analysis, &decision, &destroys, deletes.as_ref());
+    if decision.method == Method::PtOsc && analysis.before.as_deref().is_some_and(Table::has_fulltext) {
+        let text = "pt-osc builds the FULLTEXT indexes with the server's stopwords. If the table has others, take a shadow table.";
+        reasons.push(Reason::new(ReasonCode::StopwordsLost, text));
+    }
     let execution = execution(&mut analysis, &decision, size, situation);
     let mut late_checks = analysis.data.late_checks;
     if decision.method == Method::Rsu && !situation.accepts(ROWS_UNCHECKED) {

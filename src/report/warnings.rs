@@ -31,6 +31,7 @@ const NOTICED_BY_CLIENTS: &[ReasonCode] = &[
     ReasonCode::SendWindow,
     ReasonCode::CannotRoll,
     ReasonCode::CollationLost,
+    ReasonCode::StopwordsLost,
     ReasonCode::ClusterHang,
     ReasonCode::DefinerMustStay,
     ReasonCode::HistogramsLost,

@@ -70,6 +70,7 @@ mod members;
 mod migrate;
 mod new_column;
 mod next_steps;
+mod odd_tables;
 mod oracle;
 mod pinned;
 mod plan;
@@ -179,6 +180,7 @@ fn areas() -> Vec<Test> {
         report::tests(),
         restores::tests(),
         beside::tests(),
+        odd_tables::tests(),
         resume::tests(),
         row_locks::tests(),
         chunks::tests(),

@@ -15,6 +15,10 @@ pub fn tests() -> Vec<Test> {
         test!(Full, later_runs_without_tables_hide_no_restore),
         test!(Full, a_restore_to_the_baseline_runs_the_later_files),
         test!(Full, rebuilds_raise_no_alarm),
+        test!(Full, a_truncation_and_an_idle_row_change_raise_no_alarm),
+        test!(Full, an_unclear_restore_is_asked_about_once),
+        test!(Full, a_clean_up_hides_no_restore),
+        test!(Full, a_column_that_a_later_file_has_filled_is_not_reverted),
         test!(Full, a_stopped_run_is_not_resumed_on_restored_rows),
     ]
 }
@@ -150,5 +154,84 @@ async fn a_stopped_run_is_not_resumed_on_restored_rows() -> Result<(), Error> {
     refused.follow_next().expect_code(0);
     in_shop(&sandbox, &["apply", &folder.write(CORRECTED)]).expect_code(3).follow_next().expect_code(0);
     assert_eq!(sum(&sandbox).await?, "2000");
+    Ok(())
+}
+
+/// Applies each file in a run of its own.
+fn deployed(sandbox: &Sandbox, files: &[&str]) -> Folder {
+    let folder = Folder::of(&[]);
+    for (number, sql) in (1..).zip(files) {
+        folder.write((&format!("{number}_step.sql"), sql));
+        folder.apply(sandbox, &[ALL_NEW, "--accept=data-loss"]).expect_code(0);
+    }
+    folder
+}
+
+async fn by_hand(sandbox: &Sandbox, sql: &str) -> Result<(), Error> {
+    sandbox.nodes()[1].execute_in("shop", sql).await?;
+    all_caught_up(sandbox).await;
+    Ok(())
+}
+
+async fn a_truncation_and_an_idle_row_change_raise_no_alarm() -> Result<(), Error> {
+    let sandbox = shared().await;
+    prices(&sandbox).await?;
+    by_hand(&sandbox, "CREATE TABLE job (id INT PRIMARY KEY)").await?;
+    let folder = deployed(&sandbox, &["INSERT INTO job VALUES (1)"]);
+    by_hand(&sandbox, "TRUNCATE job").await?;
+    folder.write(("2_step.sql", "ALTER TABLE job ADD n INT"));
+    folder.apply(&sandbox, &[]).expect_code(0);
+    folder.write(("3_step.sql", "DELETE FROM price WHERE id = 99"));
+    folder.apply(&sandbox, &[]).expect_code(0);
+    by_hand(&sandbox, "OPTIMIZE TABLE price, job").await?;
+    assert_says(&folder.apply(&sandbox, &[]).expect_code(0), &["Nothing is pending."]);
+    Ok(())
+}
+
+async fn an_unclear_restore_is_asked_about_once() -> Result<(), Error> {
+    let sandbox = shared().await;
+    prices(&sandbox).await?;
+    by_hand(&sandbox, "INSERT INTO price SELECT seq, 0 FROM seq_3_to_6000").await?;
+    let dump = Dump::of(&sandbox, &[]);
+    let newest =
+        "CREATE TABLE IF NOT EXISTS rate (id INT PRIMARY KEY); UPDATE price SET cents = cents + 100 WHERE id = 6000";
+    let folder = deployed(&sandbox, &[newest]);
+    by_hand(&sandbox, "OPTIMIZE TABLE price").await?;
+    let asked = folder.apply(&sandbox, &[]).expect_code(3);
+    assert_says(&asked, &["may have been restored", "--accept restored", "--accept not-restored"]);
+    assert!(!asked.next_command().contains("restored"));
+    folder.apply(&sandbox, &["--accept", "not-restored"]).expect_code(0);
+    folder.apply(&sandbox, &[]).expect_code(0);
+    // The answer does not cover a later restore, which leaves the new table in place.
+    dump.restore(&sandbox).await;
+    folder.apply(&sandbox, &[]).expect_code(3);
+    folder.apply(&sandbox, &["--accept", "restored"]).expect_code(0);
+    assert_eq!(sum(&sandbox).await?, "111");
+    Ok(())
+}
+
+async fn a_clean_up_hides_no_restore() -> Result<(), Error> {
+    let sandbox = shared().await;
+    prices(&sandbox).await?;
+    let dump = Dump::of(&sandbox, &["--add-drop-database"]);
+    let convert = "ALTER TABLE price ADD was INT; UPDATE price SET was = cents, cents = cents * 100";
+    let folder = deployed(&sandbox, &[convert, "ALTER TABLE price DROP was"]);
+    dump.restore(&sandbox).await;
+    folder.apply(&sandbox, &["--accept=data-loss"]).expect_code(3).follow_next().expect_code(0);
+    assert_eq!(sum(&sandbox).await?, "1100");
+    Ok(())
+}
+
+async fn a_column_that_a_later_file_has_filled_is_not_reverted() -> Result<(), Error> {
+    let sandbox = shared().await;
+    prices(&sandbox).await?;
+    deployed(&sandbox, &["ALTER TABLE price ADD tax INT", "ALTER TABLE price ADD net INT", "UPDATE price SET tax = 1"]);
+    let run = async |place: u8| {
+        value(&sandbox, &format!("select id from galera_schema.run order by started desc limit {place}, 1")).await
+    };
+    let (adds_tax, adds_net) = (run(2).await?, run(1).await?);
+    schema(&sandbox, &["revert", "--yes", "--accept=data-loss", &adds_net]).expect_code(0);
+    let refused = schema(&sandbox, &["revert", "--yes", "--accept=data-loss", &adds_tax]).expect_code(3);
+    assert_says(&refused, &["would still count as applied"]);
     Ok(())
 }

@@ -43,9 +43,7 @@ pub(crate) fn convert_engine_first(analysis: &Analysis) -> Option<Reason> {
     let sql = analysis.source.written.as_ref().unwrap_or(&analysis.source.sql);
     let tree = parse(sql, analysis.dialect);
     let Body::AlterTable(alter) = &tree.body else { return None };
-    let converts = |operation: &Operation| {
-        matches!(operation, Operation::Option(it) if it.name == "engine" && it.value.eq_ignore_ascii_case("innodb"))
-    };
+    let converts = |operation: &Operation| matches!(operation, Operation::Option(it) if it.name == "engine" && it.value.eq_ignore_ascii_case("innodb"));
     let (engine, rest): (Vec<_>, Vec<_>) = alter.clauses.iter().partition(|clause| converts(&clause.operation));
     if engine.is_empty() || rest.is_empty() || analysis.before.as_ref()?.is_innodb() {
         return None;

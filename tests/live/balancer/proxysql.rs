@@ -362,7 +362,10 @@ async fn proxysql_with_read_only_readers() -> Outcome {
     for layout in [&ONE_WRITER[0], &REPLICATION] {
         layout.apply(&proxies, &sandbox).await;
         let is_laid_out = |row: &String| !row.starts_with("9999,");
-        until("no node is offline", async || proxies[0].servers().await["runtime_mysql_servers"].iter().all(is_laid_out)).await;
+        until("no node is offline", async || {
+            proxies[0].servers().await["runtime_mysql_servers"].iter().all(is_laid_out)
+        })
+        .await;
         let (before, from) = (proxies[0].servers().await, workload.now());
         ended(roll(&config).args(["--accept", "read-only-lifted"]).spawn().unwrap()).await.expect_code(0);
         settled(&proxies[0], &before, layout.name).await;

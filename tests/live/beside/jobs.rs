@@ -152,7 +152,8 @@ async fn a_node_that_cannot_be_drained_rules_the_roll_out() -> Result<(), Error>
     haproxy.stop().await?;
     haproxy.start().await?;
     let toml = std::fs::read_to_string(sandbox.schema_toml()).unwrap();
-    std::fs::write(sandbox.schema_toml(), toml.replace(r#"backend = "galera""#, r#"backend = ["galera", "reports"]"#)).unwrap();
+    std::fs::write(sandbox.schema_toml(), toml.replace(r#"backend = "galera""#, r#"backend = ["galera", "reports"]"#))
+        .unwrap();
     haproxy.wait_up(sandbox.nodes(), std::time::Duration::from_secs(30)).await?;
 
     let index = ["apply", "--yes", "-D", "shop", "-e", "ALTER TABLE orders ADD KEY (note)"];

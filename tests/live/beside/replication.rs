@@ -46,7 +46,10 @@ impl Replicating {
         let mut position = format!("MASTER_LOG_FILE = '{file}', MASTER_LOG_POS = {offset}, MASTER_USE_GTID = no");
         if by_gtid {
             let gtids = origin.value("SELECT @@gtid_binlog_pos").await.unwrap().unwrap();
-            replica.execute(&format!("SET GLOBAL gtid_slave_pos = CONCAT(@@gtid_binlog_pos, ',{gtids}')")).await.unwrap();
+            replica
+                .execute(&format!("SET GLOBAL gtid_slave_pos = CONCAT(@@gtid_binlog_pos, ',{gtids}')"))
+                .await
+                .unwrap();
             position = "MASTER_USE_GTID = slave_pos".to_owned();
         }
         replica.execute(&change_master(&source, origin, &position)).await.unwrap();

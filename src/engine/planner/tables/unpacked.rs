@@ -29,7 +29,10 @@ pub(in crate::engine::planner) async fn weigh_unpacked_values(
             table.quoted()
         );
         match connector.observe(node, async |session| session.query(&sql).await?.scalar::<u64>()).await {
-            Ok(bytes) => facts.data_bytes = facts.data_bytes.max(bytes.zip(facts.rows).map(|(each, rows)| each.saturating_mul(rows))),
+            Ok(bytes) => {
+                facts.data_bytes =
+                    facts.data_bytes.max(bytes.zip(facts.rows).map(|(each, rows)| each.saturating_mul(rows)))
+            }
             Err(error) => tracing::info!("The compressed values of {table} could not be measured. {error}"),
         }
     }

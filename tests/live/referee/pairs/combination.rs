@@ -38,6 +38,9 @@ impl Combination {
         let [one, other] = self.traits;
         let clash = one.name == other.name
             || (!one.key.is_empty() && !other.key.is_empty())
+            // A partitioned table takes no FULLTEXT index and no geometry.
+            || self.traits.iter().any(|it| it.name == "partitions")
+                && self.traits.iter().any(|it| matches!(it.name, "fulltext-without-stopwords" | "geometry"))
             || (!one.columns.is_empty() && one.columns == other.columns);
         let assigns_source = one.assigns_source || other.assigns_source;
         let suits_client = match self.client.manner {

@@ -21,6 +21,7 @@ pub const SESSIONS: &[Session] = &[
         migration: "sql_mode = 'ANSI_QUOTES,PIPES_AS_CONCAT,STRICT_ALL_TABLES'",
         ..USUAL
     },
+    Session { name: "no-stopwords", migration: "innodb_ft_enable_stopword = OFF", ..USUAL },
     Session { name: "read-committed", client: "SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED", ..USUAL },
     Session { name: "serializable", client: "SESSION TRANSACTION ISOLATION LEVEL SERIALIZABLE", ..USUAL },
 ];

@@ -134,6 +134,14 @@ pub const TRAITS: &[Trait] = &[
         condition: "JSON_VALUE(extra, '$.size') > 10",
         ..PLAIN
     },
+    Trait {
+        name: "fulltext-without-stopwords",
+        columns: &[("title", "VARCHAR(40)", "CONCAT('The Who, take ', #)")],
+        then: "SET STATEMENT innodb_ft_enable_stopword = OFF FOR ALTER TABLE t ADD FULLTEXT words (title)",
+        ..PLAIN
+    },
+    Trait { name: "geometry", columns: &[("place", "POINT REF_SYSTEM_ID=4326", "ST_POINTFROMTEXT(CONCAT('POINT(1 ', # % 90, ')'), 4326)")], ..PLAIN },
+    Trait { name: "compressed-column", columns: &[("detail", "TEXT COMPRESSED", "REPEAT('idle ', 40 + # % 7)")], ..PLAIN },
     Trait { name: "invisible", columns: &[("unseen", "INT INVISIBLE", "# * 7")], ..PLAIN },
     Trait { name: "view", then: "CREATE VIEW names AS SELECT id, name FROM t", ..PLAIN },
 ];
