@@ -61,7 +61,10 @@ async fn a_copy_keeps_the_tables_stopwords() -> Result<(), Error> {
     let index = "SET STATEMENT innodb_ft_user_stopword_table = 'shop/words' FOR ALTER TABLE song ADD FULLTEXT (title)";
     shop(&sandbox, &format!("{SONGS}; {index}")).await?;
     let change = ["-e", "ALTER TABLE song ADD UNIQUE (code)"];
-    assert_says(&in_shop(&sandbox, &[&["plan", "--method", "pt-osc"][..], &change].concat()), &["stopwords"]);
+    assert_says(
+        &in_shop(&sandbox, &[&["plan", "--method", "pt-osc", "--accept=copy-may-drop-rows"][..], &change].concat()),
+        &["stopwords"],
+    );
     in_shop(&sandbox, &[&["apply", "--yes", "--method", "shadow-table"][..], &change].concat()).expect_code(0);
     assert_eq!(found(&sandbox, "who").await?, ["50"; 3]);
     assert_eq!(found(&sandbox, "live").await?, ["0"; 3]);

@@ -55,8 +55,7 @@ impl Hang {
             way_out.extend([
                 format!(
                     "On {waiting}, find the holder in the process list. If it is not committing, end it with KILL. \
-                     If it is, KILL does not help: raise GLOBAL wsrep_slave_threads by more than \
-                     wsrep_local_recv_queue, and set it back afterwards."
+                     If it is, neither KILL nor more applier threads help."
                 ),
                 format!(
                     "Otherwise wait, and do not kill mariadbd on {waiting}. The applier tries again after \
