@@ -6,7 +6,7 @@ use super::check_names::{Check, Subject};
 use super::gcache::{TransferForecast, Window};
 use super::provider::{WayBack, way_back};
 use super::series::{Jump, jump};
-use super::timers::{JOIN_OPTIONS, MIN_JOIN_STALL_SECONDS, has_auto_evict, is_off, max_join_stall_seconds};
+use super::timers::{JOIN_OPTIONS, MIN_JOIN_STALL_SECONDS, QUICK_JOIN_STALL, has_auto_evict, is_off, max_join_stall_seconds};
 use super::{ProviderVersion, known_bugs, next_series, packages, quorum as votes, removed_options};
 use crate::plan::check::{Verdict, faults, osu_method_findings, sentences};
 use crate::plan::facts::{NodeFacts, NodeObservation, format_node_groups, nodes_by, seen_node, seen_nodes};
@@ -376,7 +376,7 @@ fn join_stall(subject: &Subject) -> Check {
         return Check::pass(
             code,
             format!(
-                "Writes stall for up to about {MIN_JOIN_STALL_SECONDS:.1} s each time that a node comes back, the least that the provider allows."
+                "Writes stall for {QUICK_JOIN_STALL} each time that a node comes back, the least that the provider allows."
             ),
         );
     }
@@ -386,7 +386,7 @@ fn join_stall(subject: &Subject) -> Check {
         return Check::pass(
             code,
             format!(
-                "Writes stall for up to about {MIN_JOIN_STALL_SECONDS:.1} s each time that a node comes back: until the run ends every node has shorter group communication timers ([upgrade] quick_timers); with its own it would be {own:.1} s."
+                "Writes stall for {QUICK_JOIN_STALL} each time that a node comes back: until the run ends every node has shorter group communication timers ([upgrade] quick_timers); with its own it would be {own:.1} s."
             ),
         );
     }
@@ -394,11 +394,11 @@ fn join_stall(subject: &Subject) -> Check {
         "evs.auto_evict is set, so the run leaves the timers alone".to_owned()
     } else if around.quick_timers {
         format!(
-            "The run shortens the timers of the running nodes; for the returning one give [upgrade] start its {{join_options}}, or put {JOIN_OPTIONS} into wsrep_provider_options of every node: then it is about {MIN_JOIN_STALL_SECONDS:.1} s"
+            "The run shortens the timers of the running nodes; for the returning one give [upgrade] start its {{join_options}}, or put {JOIN_OPTIONS} into wsrep_provider_options of every node: then it is {QUICK_JOIN_STALL}"
         )
     } else {
         format!(
-            "With [upgrade] quick_timers and {{join_options}} in start, or with {JOIN_OPTIONS} in wsrep_provider_options of every node, it is about {MIN_JOIN_STALL_SECONDS:.1} s"
+            "With [upgrade] quick_timers and {{join_options}} in start, or with {JOIN_OPTIONS} in wsrep_provider_options of every node, it is {QUICK_JOIN_STALL}"
         )
     };
     Check::warn(

@@ -91,6 +91,9 @@ pub(super) fn max_join_stall_seconds(options: &Options) -> Option<f64> {
 /// The stall with [`JOIN_OPTIONS`] on every node, in seconds.
 pub(super) const MIN_JOIN_STALL_SECONDS: f64 = 3.0 * MIN_TIMER_PERIOD.1;
 
+/// That stall as clients see it: the timers' waits, and the time that the members take to install the new view.
+pub(super) const QUICK_JOIN_STALL: &str = "0.2 to 0.5 s";
+
 /// The provider prints a switch as it was written.
 pub(super) fn is_off(value: &str) -> bool {
     ["no", "false", "off", "0"].contains(&value.to_lowercase().as_str())
