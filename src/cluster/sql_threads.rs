@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::journal::Journal;
-use super::{ClusterError, Session, quote_text};
+use super::{ClusterError, Row, Session, quote_text};
 
 /// The name of the list in the journal.
 const STOPPED_LIST: &str = "stopped-sql-threads";
@@ -33,14 +33,49 @@ impl SqlThread {
     }
 
     /// Whether nobody has started replication on the node since. Otherwise a thread that stands now was stopped by
-    /// somebody else, perhaps for a failover, and must stay so.
+    /// somebody else, perhaps for a failover, and must stay so. One that still runs may be about to stop: the STOP of a killed
+    /// process goes on waiting.
     pub(crate) async fn is_untouched(&self, session: &mut Session) -> Result<bool, ClusterError> {
-        let stands = |row: &super::Row<'_>| {
-            row.get::<String>("Connection_name").is_ok_and(|name| name == self.connection)
-                && row.get::<String>("Slave_SQL_Running").is_ok_and(|runs| runs == "No")
-        };
-        Ok(session.query(STATUS).await?.iter().any(|row| stands(&row)) && starts(session).await? == self.starts)
+        Ok(self.has_status(session, |_| Ok(true)).await? && starts(session).await? == self.starts)
     }
+
+    pub(crate) async fn stands(&self, session: &mut Session) -> Result<bool, ClusterError> {
+        self.has_status(session, |row| Ok(row.get::<String>("Slave_SQL_Running")? == "No")).await
+    }
+
+    /// # Errors
+    /// Also if the start would lose transactions.
+    pub(crate) async fn start(&self, session: &mut Session) -> Result<(), ClusterError> {
+        if self.stands(session).await? && self.has_status(session, would_drop_relay_log).await? {
+            return Err(ClusterError::Unsupported(DROPS_RELAY_LOG.into()));
+        }
+        // The node may not have applied the DDL yet.
+        session
+            .query_all(&format!("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1; {}", self.start_sql()))
+            .await
+            .map(drop)
+    }
+
+    async fn has_status(
+        &self,
+        session: &mut Session,
+        is_so: fn(&Row<'_>) -> Result<bool, ClusterError>,
+    ) -> Result<bool, ClusterError> {
+        let rows = session.query(STATUS).await?;
+        let own =
+            rows.iter().find(|row| row.get::<String>("Connection_name").is_ok_and(|name| name == self.connection));
+        own.map_or(Ok(false), |row| is_so(&row))
+    }
+}
+
+const DROPS_RELAY_LOG: &str = "Its I/O thread stands, and with GTIDs a new start drops what the relay log still holds. Those \
+                               transactions then come only from the source.";
+
+fn would_drop_relay_log(status: &Row<'_>) -> Result<bool, ClusterError> {
+    let text = |column: &str| status.get::<String>(column);
+    let is_applied = text("Master_Log_File")? == text("Relay_Master_Log_File")?
+        && status.get::<u64>("Read_Master_Log_Pos")? == status.get::<u64>("Exec_Master_Log_Pos")?;
+    Ok(text("Using_Gtid")? != "No" && text("Slave_IO_Running")? == "No" && !is_applied)
 }
 
 const STATUS: &str = "SHOW ALL SLAVES STATUS";
@@ -54,7 +89,7 @@ pub(crate) async fn count(session: &mut Session) -> Result<u64, ClusterError> {
 /// The SQL threads that run on a node.
 ///
 /// # Errors
-/// Also if one was started with UNTIL, because it would forget that condition.
+/// Also if one could not be started again as it is: it would forget an UNTIL, or drop its relay log.
 pub(crate) async fn running(session: &mut Session) -> Result<Vec<SqlThread>, ClusterError> {
     if count(session).await? == 0 {
         return Ok(Vec::new());
@@ -66,6 +101,9 @@ pub(crate) async fn running(session: &mut Session) -> Result<Vec<SqlThread>, Clu
         }
         if row.get::<String>("Until_Condition")? != "None" {
             return Err(ClusterError::Unsupported("It was started with UNTIL, which a new start would lose.".into()));
+        }
+        if would_drop_relay_log(&row)? {
+            return Err(ClusterError::Unsupported(format!("{DROPS_RELAY_LOG} Wait until it has applied them.")));
         }
         threads.push(SqlThread { node: node.clone(), connection: row.get("Connection_name")?, starts });
     }

@@ -14,7 +14,7 @@ pub(crate) async fn left_off(connector: &Connector, settings: &Settings) -> Vec<
     let look = async |session: &mut Session| {
         let (node, mut found) = (session.node().to_owned(), Vec::new());
         for thread in threads.iter().filter(|thread| thread.node == node) {
-            if thread.is_untouched(session).await.unwrap_or(true) {
+            if thread.is_untouched(session).await.unwrap_or(true) && thread.stands(session).await.unwrap_or(true) {
                 let start = thread.start_sql();
                 found.push(format!(
                     "A run has left replication into {node} stopped. `schema resume` and the next run start it again. \

@@ -27,8 +27,8 @@ pub(super) async fn lost_insert_id(
     let tables = plan.tables_with_triggers();
     tables.first()?;
     let (columns, dialect) = (known_columns(&known.before), plan.dialect());
-    let seen = digests(connector, settings, &["last_insert_id".to_owned()]).await.seen;
-    let draws = seen.iter().map(|(_, query)| query).find(|query| {
+    let recent = digests(connector, settings, &["last_insert_id".to_owned()]).await;
+    let draws = recent.seen.iter().map(|(_, query)| query).find(|query| {
         sets_insert_id(&query.text, dialect)
             && tables.iter().any(|table| is_rejected_write(query, &Writes::Any, table, &columns, dialect))
     });
@@ -38,7 +38,9 @@ pub(super) async fn lost_insert_id(
         list(tables.iter())
     );
     let advice = "Such a client must ask by SELECT LAST_INSERT_ID(), which stays right.";
-    let Some(query) = draws else { return Some(Finding::new("insert-id", Verdict::Limited, saw, advice)) };
+    // Where no recent queries can be read, only the user knows.
+    let without_sign = if recent.places.is_empty() { Verdict::Warned } else { Verdict::Limited };
+    let Some(query) = draws else { return Some(Finding::new("insert-id", without_sign, saw, advice)) };
     let verdict = if plan.accepts(INSERT_ID_LOST) { Verdict::Warned } else { Verdict::Failed };
     let saw = format!("{saw} Seen lately: `{}`.", query_for_display(&query.text, dialect));
     Some(Finding::new("insert-id", verdict, saw, format!("{advice} If yours does, add --accept {INSERT_ID_LOST}.")))

@@ -16,6 +16,9 @@ pub fn tests() -> Vec<Test> {
         test!(Full, a_waiting_copy_goes_when_its_table_is_emptied_or_altered),
         test!(Full, a_waiting_copy_outlives_a_rebuild),
         test!(Full, rows_are_compared_only_after_a_client_has_streamed),
+        test!(Full, rows_are_also_compared_after_a_rename_and_an_abort),
+        test!(Full, a_table_that_differed_has_its_rows_compared),
+        test!(Full, writes_are_mirrored_beside_a_new_json_column),
         test!(Full, triggers_ask_where_clients_draw_insert_ids),
         test!(Full, a_node_that_cannot_be_drained_rules_the_roll_out),
     ]
@@ -160,5 +163,77 @@ async fn a_node_that_cannot_be_drained_rules_the_roll_out() -> Result<(), Error>
     let roll = schema(&sandbox, &[&index[..], &["--method", "rsu"]].concat()).expect_code(3);
     assert_says(&roll, &["A roll would stop at node n3", "last server of backend reports"]);
     assert_says(&schema_under(&sandbox, "max_stall = '1ms'", &index).expect_code(0), &["swapped"]);
+    Ok(())
+}
+
+async fn rows_are_also_compared_after_a_rename_and_an_abort() -> Result<(), Error> {
+    let sandbox = shared().await;
+    let config = quick_config(&sandbox);
+    let sql = format!("{WIDEN}; RENAME TABLE orders TO sales");
+    for aborts in [false, true] {
+        loaded(&sandbox, "shop", ORDERS).await;
+        let arguments =
+            ["apply", "--yes", "-D", "shop", "--method", "shadow-table", "--hold-before", "swap", "-e", &sql];
+        let mut run = Running::start(config.path(), &arguments);
+        assert!(run.until("paused", 1));
+        let streams =
+            "SET wsrep_trx_fragment_unit = 'rows', wsrep_trx_fragment_size = 1; DELETE FROM shop.orders WHERE id < 9";
+        sandbox.nodes()[0].execute(streams).await?;
+        if aborts {
+            run.signal(Signal::SIGKILL);
+            run.end();
+            sandbox.nodes()[2].execute("SET wsrep_on = OFF; DELETE FROM shop.orders WHERE id = 99").await?;
+            assert_says(&schema(&sandbox, &["abort", "--yes"]).expect_code(0), &["schema verify --rows shop.orders"]);
+        } else {
+            let (code, said) = finish(&sandbox, run);
+            assert!(code == 0 && said.contains(r#""rows_compared":["shop.sales"]"#), "{said}");
+        }
+    }
+    // The next test's run must not take this for a client that still streams.
+    tokio::time::sleep(std::time::Duration::from_secs(3)).await;
+    Ok(())
+}
+
+async fn a_table_that_differed_has_its_rows_compared() -> Result<(), Error> {
+    let sandbox = shared().await;
+    let node = &sandbox.nodes()[0];
+    loaded(&sandbox, "shop", &format!("{ORDERS}; CREATE TABLE archive (a INT) ENGINE=Aria")).await;
+    let mut run = held(&sandbox, "rsu", "node");
+    for _ in 0..2 {
+        schema(&sandbox, &["resume", "--yes"]);
+        assert!(run.until("paused", 1));
+    }
+    let job = "DROP TABLE archive; CREATE TABLE archive LIKE orders; ALTER TABLE archive ENGINE=Aria; \
+               CREATE TABLE next LIKE orders; INSERT INTO next VALUES (1, 5000000000, 'x')";
+    let mut rolled = None;
+    for node in sandbox.nodes() {
+        let has_rolled = "SELECT 1 FROM information_schema.columns WHERE table_schema = 'shop' AND table_name = 'orders' \
+                          AND column_name = 'total' AND data_type = 'bigint'";
+        rolled = rolled.or(node.value(has_rolled).await?.map(|_| node));
+    }
+    rolled.unwrap().execute_in("shop", job).await?;
+    let (code, said) = finish(&sandbox, run);
+    assert!(code == 7 && said.contains("differ in shop.archive shop.next,"), "{said}");
+    node.execute_in("shop", "DROP TABLE archive; ALTER TABLE next MODIFY total BIGINT").await?;
+    assert_says(&schema(&sandbox, &["resume", "--yes"]).expect_code(7), &["took rows while it differed"]);
+    node.execute_in("shop", "DROP TABLE next").await?;
+    schema(&sandbox, &["resume", "--yes"]).expect_code(0);
+    Ok(())
+}
+
+async fn writes_are_mirrored_beside_a_new_json_column() -> Result<(), Error> {
+    let sandbox = shared().await;
+    loaded(&sandbox, "shop", ORDERS).await;
+    let (config, add) = (quick_config(&sandbox), "ALTER TABLE orders ADD layout JSON NOT NULL");
+    let arguments = ["apply", "--yes", "-D", "shop", "--method", "shadow-table", "--hold-before", "swap", "-e", add];
+    let mut run = Running::start(config.path(), &arguments);
+    assert!(run.until("paused", 1));
+    let writes = "INSERT INTO orders VALUES (9000, 1, 'x'); UPDATE orders SET total = 7 WHERE id = 1; DELETE FROM orders WHERE id = 2";
+    sandbox.nodes()[1].execute_in("shop", writes).await?;
+    assert_eq!(finish(&sandbox, run).0, 0);
+    assert_eq!(
+        value(&sandbox, "SELECT SUM(total) FROM shop.orders WHERE id IN (1, 2, 9000) AND layout = ''").await?,
+        "8"
+    );
     Ok(())
 }

@@ -22,6 +22,7 @@ pub fn tests() -> Vec<Test> {
     vec![
         test!(Full, outlives_a_dozen_drawn_changes),
         test!(Search, outlives_a_hundred_drawn_changes).within(Duration::from_secs(900)),
+        test!(Full, keeps_its_relay_log_and_outlives_a_stop_that_still_waits),
         test!(Full, is_started_again_after_a_kill_and_never_ends_silently),
     ]
 }
@@ -185,5 +186,44 @@ async fn is_started_again_after_a_kill_and_never_ends_silently() -> Result<(), E
         &["GRANT REPLICATION SLAVE ADMIN", "--accept replication-stops"],
     );
     in_shop(cluster, &[&create[..], &["--accept", "replication-stops"]].concat()).expect_code(0);
+    site.ends_equal().await
+}
+
+async fn keeps_its_relay_log_and_outlives_a_stop_that_still_waits() -> Result<(), Error> {
+    let site = Replicating::up(true).await;
+    let (cluster, config, replica) = (&site.cluster, quick_config(&site.cluster), site.replica());
+    let create = ["apply", "--yes", "-e", "CREATE TABLE shop.other (id INT PRIMARY KEY)"];
+    let shows = async |column: &str, text: &str| {
+        let query = format!("SELECT COUNT(*) FROM information_schema.processlist WHERE {column} LIKE '{text}'");
+        replica.value(&query).await.unwrap().as_deref() != Some("0")
+    };
+    replica.execute("STOP SLAVE; CHANGE MASTER TO MASTER_DELAY = 3600; START SLAVE").await?;
+    until("the relay log has a backlog", async || shows("state", "%MASTER_DELAY%").await).await;
+    replica.execute("STOP SLAVE IO_THREAD").await?;
+    assert_says(&schema(cluster, &create).expect_code(3), &["relay log"]);
+    replica.execute("STOP SLAVE; CHANGE MASTER TO MASTER_DELAY = 0; START SLAVE").await?;
+
+    // The thread waits for a row, and so does the run's STOP. That outlives the process.
+    let mut holder = replica.connect().await?;
+    holder.query_drop("BEGIN; SELECT 1 FROM shop.orders WHERE id > 100000 FOR UPDATE").await.unwrap();
+    let waits = "SELECT COUNT(*) FROM information_schema.innodb_lock_waits";
+    until("the thread waits", async || {
+        tokio::time::sleep(Duration::from_millis(200)).await;
+        replica.value(waits).await.unwrap().as_deref() != Some("0")
+    })
+    .await;
+    let run = Running::start(config.path(), &create);
+    until("the STOP waits", async || shows("info", "STOP SLAVE%").await).await;
+    run.signal(Signal::SIGKILL);
+    run.end();
+    let release = async move {
+        until("abort starts the thread", async || shows("info", "%START SLAVE%").await).await;
+        holder.query_drop("COMMIT").await.unwrap();
+    };
+    let mut abort = program();
+    abort.arg("--config").arg(config.path()).args(["abort", "--yes"]);
+    let (aborted, ()) = tokio::join!(tokio::process::Command::from(abort).output(), release);
+    crate::support::Ran::from(aborted.unwrap()).expect_code(0);
+    assert!(site.runs().await);
     site.ends_equal().await
 }

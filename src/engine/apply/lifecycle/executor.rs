@@ -110,7 +110,10 @@ impl<'a> Executor<'a> {
                 }
                 Preparation::ListObjects if !is_pass_starting(state) => {}
                 Preparation::ListObjects => new_objects::list(cx).await.map_err(answer_for_error)?,
-                Preparation::CompareNew => new_objects::compare(cx, state).await?,
+                Preparation::CompareNew => {
+                    let differed = new_objects::compare(cx, state).await?;
+                    Box::pin(verify::rows::compare_repaired_tables(cx, &differed)).await?;
+                }
             }
         }
         Ok(())

@@ -7,6 +7,7 @@
 //! A thread is in the journal before it is stopped, so that the next run starts it if this process dies.
 
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::time::Duration;
 
 use super::Nodes;
@@ -18,6 +19,10 @@ use crate::plan::check::REPLICATION_STOPS;
 
 /// The time that a thread gets to fail on the first rows that meet the new schema.
 const TRIAL_TIME: Duration = Duration::from_millis(300);
+
+/// STOP SLAVE waits for the transaction that the thread is applying.
+const STOP_LIMIT: Duration = Duration::from_secs(600);
+const POLL: Duration = Duration::from_millis(100);
 
 /// How many SQL threads ran on each node when the run began. A node without any is left out.
 pub(crate) type ThreadCounts = BTreeMap<String, u64>;
@@ -79,7 +84,17 @@ impl Nodes {
             self.stopped_threads.push(thread.clone());
             let stopped = async {
                 self.journal_stopped_threads().await?;
-                self.observer(node).await?.query(&thread.stop_sql()).await
+                let what = format!("the SQL thread of {} to finish its transaction", thread.node);
+                let (mut wait, sql) = (self.wait_for(what, STOP_LIMIT).announced(), thread.stop_sql());
+                let mut stop = pin!(self.observer(node).await?.query(&sql));
+                loop {
+                    tokio::select! {
+                        stopped = &mut stop => break stopped,
+                        paused = wait.pause(POLL) => {
+                            paused.map_err(|why| ClusterError::Interrupted { node: thread.node.clone(), why: why.to_string() })?;
+                        }
+                    }
+                }
             };
             if let Err(error) = stopped.await {
                 // An account that may not stop the thread could not start it either.
@@ -96,10 +111,8 @@ impl Nodes {
         let (before, mut problems) = (self.stopped_threads.clone(), Vec::new());
         for thread in &before {
             let Some(node) = self.number_of(thread).filter(|node| is_due(*node)) else { continue };
-            // The node may not have applied the DDL yet.
-            let start = format!("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1; {}", thread.start_sql());
-            match async { self.observer(node).await?.query_all(&start).await }.await {
-                Ok(_) => self.stopped_threads.retain(|it| it != thread),
+            match async { thread.start(self.observer(node).await?).await }.await {
+                Ok(()) => self.stopped_threads.retain(|it| it != thread),
                 Err(error) => problems.push(format!(
                     "Replication into {} is still stopped. Run `{}` there. {error}",
                     thread.node,

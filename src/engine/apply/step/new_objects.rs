@@ -11,13 +11,13 @@ use sha2::{Digest, Sha256};
 
 use crate::cluster::facts::table_marks::TableIds;
 use crate::cluster::journal::Journal;
-use crate::cluster::{ClusterError, Session, agreement};
+use crate::cluster::{ClusterError, Session, agreement, quote_text};
 use crate::engine::apply::context::Context;
 use crate::plan::Method;
 use crate::run::{Answer, Fault, FaultKind, Goal, State};
 use crate::sql::{TableName, without_secrets};
 use crate::text::shell_word;
-use crate::verify::{Difference, Scope};
+use crate::verify::{Difference, ObjectKind, Scope};
 
 /// The name of the journal's list that holds the [`Listing`], for a resumed run.
 const LIST: &str = "objects-before-roll";
@@ -29,6 +29,9 @@ struct Listing {
     /// The node that was asked. Each node has InnoDB ids of its own.
     node: String,
     marks: BTreeSet<u32>,
+    /// The tables whose definitions were seen to differ. A node with a narrower column may have cut their values.
+    #[serde(default)]
+    differed: BTreeSet<TableName>,
 }
 
 /// Before the first node changes.
@@ -38,7 +41,8 @@ pub(crate) async fn list(cx: &mut Context<'_>) -> Result<(), ClusterError> {
     }
     let observer = cx.nodes.writer_observer().await?;
     let (node, marks) = (observer.node().to_owned(), marks(observer).await?.into_values().collect());
-    let listing = json!(Listing { run: cx.run.id().to_owned(), pass: cx.pass.number, node, marks });
+    let listing =
+        json!(Listing { run: cx.run.id().to_owned(), pass: cx.pass.number, node, marks, differed: BTreeSet::new() });
     let replace = async |journal: &mut Journal| {
         journal.delete_list(LIST).await?;
         journal.append(LIST, 0, &listing).await
@@ -46,27 +50,27 @@ pub(crate) async fn list(cx: &mut Context<'_>) -> Result<(), ClusterError> {
     cx.nodes.in_journal(replace).await
 }
 
-/// Once all nodes have finished the roll, or have taken it back.
-pub(crate) async fn compare(cx: &mut Context<'_>, state: &State) -> Result<(), Answer> {
+/// Once all nodes have finished the roll, or have taken it back. Returns the tables that agree now, and did not before.
+pub(crate) async fn compare(cx: &mut Context<'_>, state: &State) -> Result<BTreeSet<TableName>, Answer> {
     let is_level = state.all_hold(cx.pass.statements().len()) || state.goal != Goal::Forward && state.all_hold(0);
     if cx.pass.method() != Some(Method::Rsu) || !is_level || cx.nodes.mode.must_go_on {
-        return Ok(());
+        return Ok(BTreeSet::new());
     }
-    let differences = differences(cx).await.unwrap_or_else(|error| {
+    let (differences, differed) = differences(cx).await.unwrap_or_else(|error| {
         cx.hint(format!(
             "Tables that others made during the roll were not compared. `schema verify` does that. {error}"
         ));
-        Vec::new()
+        Default::default()
     });
     if differences.is_empty() {
-        return Ok(());
+        return Ok(differed);
     }
     let names = Vec::from_iter(differences.iter().map(|difference| shell_word(&difference.name))).join(" ");
     let repairs = differences.iter().flat_map(|difference| &difference.repair);
     let repairs = String::from_iter(repairs.map(|it| format!("\n    on {}: {}", it.node, without_secrets(&it.sql))));
     let text = format!(
         "The nodes differ in {names}, which somebody made during the roll. Each node took the definition that it had then. \
-         Drop it and make it again, or run these statements in RSU, as `schema verify {names}` shows. Then `schema resume` \
+         Run these statements in RSU, as `schema verify {names}` shows. Then `schema resume` \
          compares again.{repairs}"
     );
     if state.fault.is_some() {
@@ -76,11 +80,13 @@ pub(crate) async fn compare(cx: &mut Context<'_>, state: &State) -> Result<(), A
     Err(Answer::Failed(Fault::new(FaultKind::Unknown, text)))
 }
 
-async fn differences(cx: &mut Context<'_>) -> Result<Vec<Difference>, ClusterError> {
+/// How the new objects differ now, and which of the new tables have ever differed.
+async fn differences(cx: &mut Context<'_>) -> Result<(Vec<Difference>, BTreeSet<TableName>), ClusterError> {
     let entry = cx.nodes.in_journal(async |journal| journal.last_entry(LIST).await).await?;
+    let seq = entry.as_ref().map_or(0, |entry| entry.seq);
     let listing = entry.and_then(|entry| Listing::deserialize(entry.body).ok());
-    let Some(listing) = listing.filter(|it| it.run == cx.run.id() && it.pass == cx.pass.number) else {
-        return Ok(Vec::new());
+    let Some(mut listing) = listing.filter(|it| it.run == cx.run.id() && it.pass == cx.pass.number) else {
+        return Ok(Default::default());
     };
     let node = cx.nodes.all.iter().position(|node| node.name == listing.node).unwrap_or(cx.nodes.writer);
     let mut new = marks(cx.nodes.observer(node).await?).await?;
@@ -89,6 +95,7 @@ async fn differences(cx: &mut Context<'_>) -> Result<Vec<Difference>, ClusterErr
     new.retain(|name, mark| {
         !listing.marks.contains(mark) && !own.contains(name) && name.database != cx.nodes.speller.home()
     });
+    listing.differed.retain(|table| new.contains_key(table));
     let mut differences = Vec::new();
     if !new.is_empty() {
         let found = agreement(&cx.nodes.connector, &Scope::of_tables(new.into_keys().collect())).await;
@@ -97,10 +104,14 @@ async fn differences(cx: &mut Context<'_>) -> Result<Vec<Difference>, ClusterErr
         }
         differences = found.comparison.differences;
     }
-    if differences.is_empty() {
+    if !differences.is_empty() {
+        let tables = differences.iter().map(|it| &it.object).filter(|it| it.kind == ObjectKind::Table);
+        listing.differed.extend(tables.map(|it| TableName::new(&it.database, &it.name)));
+        cx.nodes.in_journal(async |journal| journal.append(LIST, seq + 1, &json!(listing)).await).await?;
+    } else if listing.differed.is_empty() {
         cx.nodes.in_journal(async |journal| journal.delete_list(LIST).await).await?;
     }
-    Ok(differences)
+    Ok((differences, listing.differed))
 }
 
 /// For each table and view of the application, a mark that changes when another object takes its name.
@@ -108,14 +119,31 @@ async fn marks(session: &mut Session) -> Result<BTreeMap<TableName, u32>, Cluste
     // With only names selected, the server opens no table.
     const NAMES: &str = "SELECT table_schema, table_name, '' FROM information_schema.tables; \
         SELECT table_schema, table_name, MD5(view_definition) FROM information_schema.views WHERE table_schema <> 'sys'";
-    let (ids, mut marks) = (TableIds::read(session).await?, BTreeMap::new());
+    let (ids, mut signs) = (TableIds::read(session).await?, BTreeMap::new());
     for row in session.query_all(NAMES).await?.iter().flat_map(|rows| rows.iter()) {
         let name = TableName::new(row.get::<String>(0)?, row.get::<String>(1)?);
         if Scope::default().has_database(&name.database) && !name.is_helper() {
-            let [a, b, c, d, ..] =
-                <[u8; 32]>::from(Sha256::digest(format!("{name} {:?} {}", ids.of(&name), row.get::<String>(2)?)));
-            marks.insert(name, u32::from_be_bytes([a, b, c, d]));
+            let sign = ids.of(&name).map_or(row.get(2)?, |id| id.to_string());
+            signs.insert(name, sign);
         }
     }
-    Ok(marks)
+    // A table of another engine has no id. Only these are opened, for the time of their creation.
+    let others = signs.iter().filter(|(_, sign)| sign.is_empty()).map(|(name, _)| name);
+    let others = Vec::from_iter(others.map(|it| format!("({}, {})", quote_text(&it.database), quote_text(&it.table))));
+    if !others.is_empty() {
+        let sql = format!(
+            "SELECT table_schema, table_name, CONCAT_WS(' ', engine, create_time) FROM information_schema.tables WHERE \
+             (table_schema, table_name) IN ({})",
+            others.join(", ")
+        );
+        for row in session.query(&sql).await?.iter() {
+            let (name, sign) = (TableName::new(row.get::<String>(0)?, row.get::<String>(1)?), row.get(2)?);
+            signs.entry(name).and_modify(|known| *known = sign);
+        }
+    }
+    let mark = |(name, sign): (TableName, String)| {
+        let [a, b, c, d, ..] = <[u8; 32]>::from(Sha256::digest(format!("{name} {sign}")));
+        (name, u32::from_be_bytes([a, b, c, d]))
+    };
+    Ok(signs.into_iter().map(mark).collect())
 }

@@ -8,6 +8,7 @@ use tokio::time::{Instant, timeout};
 use super::indexes;
 use crate::cluster::facts::table_marks::TableIds;
 use crate::cluster::{Node, Session, Speed, compare_rows};
+use crate::ddl::ast::Kind;
 use crate::engine::apply::context::Context;
 use crate::engine::runtime::signals::Signals;
 use crate::event::Event;
@@ -30,8 +31,16 @@ pub(crate) async fn at_the_end(
     ending: &mut Ending,
     signals: &mut Signals,
 ) -> Vec<String> {
-    // A rollback compares nothing, because `abort` is the way to end a run whose rows stay different.
-    if cx.plan.policy.verify_rows == VerifyRows::Never || state.goal == Goal::Back {
+    if cx.plan.policy.verify_rows == VerifyRows::Never {
+        return Vec::new();
+    }
+    // A rollback keeps its outcome, because `abort` is the way to end a run whose rows stay different.
+    if state.goal != Goal::Forward && ending.outcome.is_final() || state.goal == Goal::Back {
+        let exposed = if state.touched { exposed_to_streaming(cx).await } else { BTreeSet::new() };
+        let found = describe_differing_rows(cx, &exposed, Some(signals)).await;
+        ending.left.extend(
+            found.map(|found| format!("A client has used streaming replication under the run's triggers. {found}")),
+        );
         return Vec::new();
     }
     match ending.outcome {
@@ -67,19 +76,51 @@ pub(crate) async fn compare_fenced_tables(cx: &mut Context<'_>) -> Result<(), An
     Err(Answer::Failed(Fault::new(FaultKind::Refused, format!("No node has converted the table. {why}"))))
 }
 
+/// Compares tables that somebody made during a roll, and whose definitions have differed. A narrower column has cut its values.
+pub(crate) async fn compare_repaired_tables(cx: &mut Context<'_>, tables: &BTreeSet<TableName>) -> Result<(), Answer> {
+    let Some(found) = describe_differing_rows(cx, tables, None).await else { return Ok(()) };
+    let text = format!("A table that somebody made during the roll took rows while it differed. {found}");
+    Err(Answer::Failed(Fault::new(FaultKind::Unknown, text)))
+}
+
+/// The tables that had the run's triggers, by their present names, if a client may have streamed meanwhile.
+async fn exposed_to_streaming(cx: &mut Context<'_>) -> BTreeSet<TableName> {
+    if !cx.nodes.note_streaming().await {
+        return BTreeSet::new();
+    }
+    tracing::info!("A client may have used streaming replication under the run's triggers, so rows are compared.");
+    let mut exposed = cx.plan.tables_with_triggers();
+    for renaming in
+        cx.plan.statements.iter().filter(|it| matches!(it.effect.kind, Kind::RenameTable | Kind::AlterTable))
+    {
+        if renaming.effect.names.iter().any(|table| exposed.contains(table)) {
+            exposed.extend(renaming.effect.names.iter().cloned());
+        }
+    }
+    if let Ok(observer) = cx.nodes.writer_observer().await
+        && let Ok(ids) = TableIds::read(observer).await
+        && ids.highest().is_some()
+    {
+        exposed.retain(|table| ids.of(table).is_some());
+    }
+    exposed
+}
+
+/// `None` unless the nodes are seen to hold different rows in these tables.
+async fn describe_differing_rows(
+    cx: &mut Context<'_>,
+    tables: &BTreeSet<TableName>,
+    signals: Option<&mut Signals>,
+) -> Option<String> {
+    tables.first()?;
+    let nodes = cx.nodes.all.clone();
+    let comparison = compare(cx, &nodes, tables.iter().collect(), signals).await;
+    (comparison.verdict() == RowVerdict::Different).then(|| differences(&comparison))
+}
+
 async fn before_done(cx: &mut Context<'_>, ending: &mut Ending, signals: &mut Signals) -> Vec<String> {
     let mut tables = BTreeSet::from_iter(cx.plan.statements.iter().flat_map(|statement| &statement.verify_rows));
-    let mut exposed = Vec::new();
-    if cx.nodes.note_streaming().await {
-        exposed.extend(cx.plan.tables_with_triggers());
-        // A later statement may have dropped one.
-        if let Ok(observer) = cx.nodes.writer_observer().await
-            && let Ok(ids) = TableIds::read(observer).await
-        {
-            exposed.retain(|table| ids.of(table).is_some());
-        }
-        tracing::info!("A client may have used streaming replication under the run's triggers, so rows are compared.");
-    }
+    let exposed = exposed_to_streaming(cx).await;
     tables.extend(&exposed);
     if tables.is_empty() {
         return Vec::new();
