@@ -6,7 +6,9 @@ use super::check_names::{Check, Subject};
 use super::gcache::{TransferForecast, Window};
 use super::provider::{WayBack, way_back};
 use super::series::{Jump, jump};
-use super::timers::{JOIN_OPTIONS, MIN_JOIN_STALL_SECONDS, QUICK_JOIN_STALL, has_auto_evict, is_off, max_join_stall_seconds};
+use super::timers::{
+    JOIN_OPTIONS, MIN_JOIN_STALL_SECONDS, QUICK_JOIN_STALL, has_auto_evict, is_off, max_join_stall_seconds,
+};
 use super::{ProviderVersion, known_bugs, next_series, packages, quorum as votes, removed_options};
 use crate::plan::check::{Verdict, faults, osu_method_findings, sentences};
 use crate::plan::facts::{NodeFacts, NodeObservation, format_node_groups, nodes_by, seen_node, seen_nodes};

@@ -68,6 +68,10 @@ async fn a_copy_keeps_the_tables_stopwords() -> Result<(), Error> {
     in_shop(&sandbox, &[&["apply", "--yes", "--method", "shadow-table"][..], &change].concat()).expect_code(0);
     assert_eq!(found(&sandbox, "who").await?, ["50"; 3]);
     assert_eq!(found(&sandbox, "live").await?, ["0"; 3]);
+    // Without its stopword table, the table is still copied.
+    in_shop(&sandbox, &["apply", "--yes", "--accept=data-loss", "-e", "DROP TABLE words"]).expect_code(0);
+    in_shop(&sandbox, &["apply", "--yes", "--method", "shadow-table", "-e", "ALTER TABLE song ADD KEY (code, id)"])
+        .expect_code(0);
     assert_eq!(value(&sandbox, "select @@global.innodb_ft_aux_table is null").await?, "1");
     Ok(())
 }

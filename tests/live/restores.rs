@@ -19,6 +19,7 @@ pub fn tests() -> Vec<Test> {
         test!(Full, an_unclear_restore_is_asked_about_once),
         test!(Full, a_clean_up_hides_no_restore),
         test!(Full, a_column_that_a_later_file_has_filled_is_not_reverted),
+        test!(Full, a_hotfix_hides_no_restore),
         test!(Full, a_stopped_run_is_not_resumed_on_restored_rows),
     ]
 }
@@ -168,6 +169,7 @@ fn deployed(sandbox: &Sandbox, files: &[&str]) -> Folder {
 }
 
 async fn by_hand(sandbox: &Sandbox, sql: &str) -> Result<(), Error> {
+    all_caught_up(sandbox).await;
     sandbox.nodes()[1].execute_in("shop", sql).await?;
     all_caught_up(sandbox).await;
     Ok(())
@@ -233,5 +235,22 @@ async fn a_column_that_a_later_file_has_filled_is_not_reverted() -> Result<(), E
     schema(&sandbox, &["revert", "--yes", "--accept=data-loss", &adds_net]).expect_code(0);
     let refused = schema(&sandbox, &["revert", "--yes", "--accept=data-loss", &adds_tax]).expect_code(3);
     assert_says(&refused, &["would still count as applied"]);
+    Ok(())
+}
+
+async fn a_hotfix_hides_no_restore() -> Result<(), Error> {
+    let sandbox = shared().await;
+    prices(&sandbox).await?;
+    let dump = Dump::of(&sandbox, &["--add-drop-database"]);
+    let folder = deployed(&sandbox, &["UPDATE price SET cents = cents * 100"]);
+    let beside = Folder::of(&[]);
+    in_shop(&sandbox, &["apply", &beside.write(("first.sql", "ALTER TABLE price FORCE"))]).expect_code(0);
+    folder.apply(&sandbox, &[]).expect_code(0);
+    folder.write(("2_step.sql", "UPDATE price SET cents = cents + 1"));
+    folder.apply(&sandbox, &[]).expect_code(0);
+    dump.restore(&sandbox).await;
+    in_shop(&sandbox, &["apply", &beside.write(("second.sql", "ALTER TABLE price ADD KEY (cents)"))]).expect_code(0);
+    folder.apply(&sandbox, &[]).expect_code(3).follow_next().expect_code(0);
+    assert_eq!(sum(&sandbox).await?, "1102");
     Ok(())
 }

@@ -8,7 +8,7 @@ use crate::sql::TableName;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Stopwords {
     enabled: bool,
-    /// `database/table` with the words. `None` for the built-in list.
+    /// `database/table` with the words. `None` for the built-in list, which also takes the place of a table that is gone.
     table: Option<String>,
 }
 
@@ -23,7 +23,7 @@ impl Stopwords {
         let block = format!(
             "BEGIN NOT ATOMIC DECLARE was TEXT DEFAULT @@GLOBAL.innodb_ft_aux_table; DECLARE enabled, words TEXT; \
              SET GLOBAL innodb_ft_aux_table = {}; SET enabled = {}, words = {}; SET GLOBAL innodb_ft_aux_table = was; \
-             SELECT enabled, words; END",
+             SELECT enabled, (SELECT name FROM information_schema.innodb_sys_tables WHERE name = BINARY words); END",
             filename::encode_name_sql(table),
             value("use_stopword"),
             value("stopword_table_name"),

@@ -293,7 +293,7 @@ impl Migration<'_> {
         plan_alone(self.connector, self.settings, &self.terms, &mut self.carried, id, request).await
     }
 
-    /// Refuses a CALL or a block whose DDL could hang the cluster. The client's transaction stays open.
+    /// Refuses a CALL or a block whose DDL could hang the cluster, or leave its nodes different. The client's transaction stays open.
     pub(super) async fn refuse_hanging_ddl(&mut self, change: &Change, endpoint: &Endpoint) -> Result<(), Failure> {
         let Ok(session) = ToolSession::read(&mut *change.backend.lock().await, "DO 0").await? else { return Ok(()) };
         match self
@@ -306,6 +306,7 @@ impl Migration<'_> {
             .await
         {
             Ok(planned) => {
+                session.refuse_settings_of_one_node(&planned.plan)?;
                 without_run::refuse_hanging_ddl(self.connector, self.settings, endpoint, &planned.plan).await
             }
             // The server has a better error for what cannot be planned.

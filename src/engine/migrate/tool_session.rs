@@ -9,6 +9,7 @@ use crate::endpoint::{BackendConnection, Change, Reply, Texts};
 use crate::engine::apply::context::saved_values::{SavedValues, VARIABLE_NAMES_QUERY};
 use crate::failure::Failure;
 use crate::plan::SESSION_VARIABLES;
+use crate::plan::SessionVariable;
 use crate::plan::{Grant, Plan, Right, When};
 use crate::sql::{TableName, hex_text, tokens};
 
@@ -57,6 +58,21 @@ impl ToolSession {
             backend.values(&sql).await.map_err(broken_session_failure)?.into_iter().flatten().flatten().next()
         {
             self.settings.push(("collation_connection".to_owned(), collation));
+        }
+        Ok(())
+    }
+
+    /// Refuses the plan of a CALL or a block whose DDL reads a setting of this session that only one node would have.
+    pub(super) fn refuse_settings_of_one_node(&self, plan: &Plan) -> Result<(), Failure> {
+        for ddl in plan.statements.iter().filter(|it| it.touches_cluster() && it.rows().is_none()) {
+            let tree = parse(&ddl.source.sql, plan.dialect());
+            let splits = |name: &String| SessionVariable::named(name).is_some_and(|it| it.splits_nodes_in(&tree));
+            if let Some((name, _)) = self.settings.iter().find(|(name, _)| splits(name)) {
+                return Err(Failure::refused(format!(
+                    "DDL in a procedure or a block would read the session's {name} on one node only. Send that DDL as a \
+                     statement of its own. Nothing was changed."
+                )));
+            }
         }
         Ok(())
     }

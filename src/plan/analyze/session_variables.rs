@@ -172,6 +172,13 @@ impl SessionVariable {
         self.read_by != ReadBy::NoDdl && self.in_copy != InCopy::Charset
     }
 
+    /// Whether the nodes get different definitions if the statement is sent as written, as a stored program sends it.
+    pub(crate) fn splits_nodes_in(&self, statement: &Statement) -> bool {
+        matches!(self.reach, Reach::Prefix | Reach::OneNode(_))
+            && self.read_by != ReadBy::Expressions
+            && self.is_read_by(statement)
+    }
+
     /// Whether the variable can affect the result of a schema change.
     pub(crate) fn is_read_by(&self, statement: &Statement) -> bool {
         use Kind as K;

@@ -5,7 +5,7 @@
 //! of anybody. No other variable stays there (measured on 10.11.19; `tests/live/alike.rs`).
 
 use super::named_objects::select_source_tables;
-use crate::ddl::ast::{Body, CreateSource, DefaultValue, Statement};
+use crate::ddl::ast::{Body, Class, CreateSource, DefaultValue, Statement};
 use crate::ddl::model::{Applied, Catalog};
 use crate::ddl::{DeterministicRewrite, Moves, Reason, ServerProfile, ZoneUse, has_fixed_moment, zone_use};
 use crate::plan::facts::{NodeObservation, format_node_groups, nodes_by};
@@ -48,6 +48,10 @@ impl Subject<'_> {
         let prefix = prefixes.next_back().map(|one| one.value.of(self.text).trim());
         let own = prefix.map_or(session, |zone| (!servers.is_in_zone(zone)).then_some(zone));
         let (against, instead) = match (&uses, own) {
+            // A row change reaches the other nodes as rows. Only the plan cannot read it behind the prefix.
+            (_, Some(zone)) if self.tree.kind.class() == Class::Dml => {
+                (None, prefix.and_then(|_| self.between_sets(zone, session)))
+            }
             (Some(uses), Some(zone)) => (Some(zone_dependence_reason(uses, zone)), self.split_off_zone_defaults()),
             (None, Some(zone)) if prefix.is_some() => (Some(applier_keeps_zone_reason(zone)), self.without_prefix()),
             _ => (None, None),
@@ -68,7 +72,15 @@ impl Subject<'_> {
         Some(ZoneUse::of_definition(format!("the default of `{}`", column.name)))
     }
 
-    /// The statement without its needless `SET STATEMENT time_zone`. `None` for CREATE TABLE .. SELECT, whose query may need it.
+    /// The statement between a SET of its own `zone` and one that restores that of the `session`.
+    fn between_sets(self, zone: &str, session: Option<&str>) -> Option<DeterministicRewrite> {
+        let mut rewrite = self.without_prefix()?;
+        rewrite.statements.insert(0, format!("SET time_zone = {zone}"));
+        rewrite.statements.push(format!("SET time_zone = {}", session.unwrap_or("DEFAULT")));
+        Some(rewrite)
+    }
+
+    /// The statement without its `SET STATEMENT time_zone`. `None` for CREATE TABLE .. SELECT, whose query may need it.
     fn without_prefix(self) -> Option<DeterministicRewrite> {
         if self.query().is_some() {
             return None;

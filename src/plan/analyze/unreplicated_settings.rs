@@ -65,6 +65,11 @@ impl Local {
         self.set.get("time_zone").map(String::as_str)
     }
 
+    pub(crate) fn has_own_stopwords(&self, statement: &Statement) -> bool {
+        let mut names = self.set.keys().copied().chain(statement.set_statement.iter().map(|it| it.name.as_str()));
+        names.any(|name| name.starts_with("innodb_ft_"))
+    }
+
     /// What has to stand before a statement so that all nodes run it with the settings in force: `SET STATEMENT .. FOR `, or
     /// nothing.
     pub(crate) fn set_statement_prefix(&self, statement: &Statement) -> String {
@@ -134,7 +139,7 @@ pub(crate) fn why_timestamp_may_differ(
     applied: &Applied,
     profile: &ServerProfile,
 ) -> Option<Reason> {
-    let alters = matches!(statement.kind, Kind::AlterTable | Kind::CreateIndex | Kind::DropIndex);
+    let alters = matches!(statement.kind, Kind::AlterTable | Kind::CreateIndex | Kind::DropIndex | Kind::OptimizeTable);
     let after = applied.after.as_deref().filter(|_| alters && !profile.settings.explicit_defaults_for_timestamp)?;
     let name = &after.columns[after.promotable_timestamp()?].name;
     let text = format!(
@@ -196,6 +201,10 @@ mod tests {
             ("SET innodb_strict_mode = OFF; DROP TABLE t", false),
             ("SET alter_algorithm = 'COPY'; ALTER TABLE t ADD a INT", true),
             ("SET alter_algorithm = 'COPY'; ALTER TABLE t ADD a INT, ALGORITHM=INSTANT", false),
+            ("SET innodb_ft_enable_stopword = 0; CREATE TABLE t (a TEXT, FULLTEXT (a)) SELECT 'x' a", true),
+            ("SET innodb_ft_enable_stopword = 0; CREATE TABLE t (a TEXT) SELECT 'x' a", false),
+            ("CREATE TABLE t (p POINT REF_SYSTEM_ID=4326) SELECT 1 a", true),
+            ("CREATE TABLE t (a TIMESTAMP NOT NULL); SET explicit_defaults_for_timestamp = 0; OPTIMIZE TABLE t", true),
             ("SET old_alter_table = 1; CREATE INDEX i ON t (a)", true),
             ("SET system_versioning_alter_history = KEEP; ALTER TABLE t ADD a INT", false),
             ("SET system_versioning_alter_history = ERROR; ALTER TABLE t ADD a INT", false),

@@ -154,10 +154,21 @@ pub(crate) fn judge(runs: &[Vec<&TableFootprint>], today: &BTreeMap<TableName, T
     let doubt = |points: Vec<usize>, sign, table: &TableName| {
         Verdict::Unclear(Doubt { intact: intact(points[0]), points, sign, table: table.clone() })
     };
+    // One table's old values may be the clients' work. Each row change that would run again must be seen to be gone.
+    let is_sure = |point: usize| {
+        let mut changed =
+            timelines.iter().filter(|(_, it)| it.existed_at(point) && it.changes_from(point, |it| it.changes_rows));
+        intact(point).is_none()
+            && changed.all(|(table, timeline)| match today.get(*table) {
+                Some(Today::Replaced(now)) => {
+                    let by_rows = timeline.likeness(present + 1, now, |marks| marks.rows.as_ref());
+                    by_rows[point] > by_rows[present]
+                }
+                _ => false,
+            })
+    };
     match (earlier, points.as_slice()) {
-        (Some((_, table)), [point]) if intact(*point).is_none() => {
-            Verdict::Undone { point: *point, table: table.clone() }
-        }
+        (Some((_, table)), [point]) if is_sure(*point) => Verdict::Undone { point: *point, table: table.clone() },
         // Only this table was restored, or somebody has changed it back.
         (Some((point, table)), []) => doubt(vec![point], Sign::Earlier, table),
         (Some((_, table)), _) => doubt(points.clone(), Sign::Earlier, table),

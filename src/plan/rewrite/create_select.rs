@@ -1,6 +1,6 @@
 //! CREATE TABLE .. SELECT. Galera sends it as one write set, whatever its size, so it becomes an empty table and an INSERT.
 
-use crate::ddl::ast::{Body, CreateSource, CreateTable, Statement};
+use crate::ddl::ast::{Body, CreateSource, CreateTable, KeyType, Statement};
 use crate::ddl::model::{BaseType, Column, ColumnDefault, Table, same_name};
 use crate::ddl::rewrite::safe_conversions::may_be_misprinted;
 use crate::ddl::{DeterministicRewrite, Reason};
@@ -61,6 +61,7 @@ pub(crate) fn refuse_inexact_inheritance<'t>(
     let is_inexact = |column: &&Column| {
         let is_rounded = |text: &str| text.parse::<f32>().is_ok_and(|it| format!("{it:.5e}").parse() != Ok(it));
         may_be_misprinted(column)
+            || column.data_type.srid.is_some_and(|srid| srid != 0)
             || column.data_type.base == BaseType::Float
                 && matches!(&column.default, ColumnDefault::Literal(text) if is_rounded(text))
     };
@@ -71,9 +72,26 @@ pub(crate) fn refuse_inexact_inheritance<'t>(
     };
     let column = sources.flat_map(|table| &table.columns).filter(is_inexact).find(is_selected)?;
     let text = format!(
-        "CREATE TABLE .. SELECT may not replicate the members or the default of `{}` exactly, and can cost the \
+        "CREATE TABLE .. SELECT may not replicate the members, the default or the SRID of `{}` exactly, and can cost the \
          cluster a node. Create the table first, and fill it by INSERT .. SELECT.",
         column.name
+    );
+    Some(Reason::new("rows-differ", text))
+}
+
+/// Refuses a CREATE TABLE .. SELECT that declares what SHOW CREATE TABLE does not print, since the other nodes get that text.
+/// `has_own_stopwords`: the session or the statement has chosen some.
+pub(crate) fn refuse_unprinted_attributes(tree: &Statement, has_own_stopwords: bool) -> Option<Reason> {
+    let (create, _) = definition_and_query(tree)?;
+    let what = if create.columns.iter().any(|column| column.data_type.srid.is_some_and(|srid| srid != 0)) {
+        "REF_SYSTEM_ID"
+    } else if has_own_stopwords && create.keys.iter().any(|key| key.key_type == KeyType::Fulltext) {
+        "the stopwords of a FULLTEXT index"
+    } else {
+        return None;
+    };
+    let text = format!(
+        "CREATE TABLE .. SELECT does not replicate {what}. Create the table first, and fill it by INSERT .. SELECT."
     );
     Some(Reason::new("rows-differ", text))
 }

@@ -323,13 +323,7 @@ impl<'s> TableChange<'s> {
             children: Vec::new(),
             keeps_counter: [before, after].iter().all(|table| table.columns.iter().any(|it| it.auto_increment))
                 && !self.steps.iter().any(|step| step.sets_counter),
-            rows: RowCopy::of(
-                self.table,
-                &tag,
-                values,
-                self.steps[0],
-                self.steps.iter().any(|it| it.validates_checks),
-            )?,
+            rows: RowCopy::of(self.table, &tag, values, self.steps[0], AlterStep::need_checks(&self.steps))?,
             orphans: foreign_keys::orphan_checks(self.table, values, self.steps[0].checks_foreign_keys),
             late_indexes: None,
             tag,

@@ -24,7 +24,7 @@ pub struct AlterStep {
     /// The migration's settings for those clauses, as `SET STATEMENT .. FOR `.
     prefix: String,
     /// The server would hold the rows against the CHECKs, as only ALGORITHM=COPY does.
-    pub(super) validates_checks: bool,
+    validates_checks: bool,
     /// The migration's time zone, as a value for SET.
     pub(super) zone: String,
     pub(super) is_in_utc: bool,
@@ -97,6 +97,17 @@ impl AlterStep {
 
     pub(in crate::plan) fn values(&self) -> Values<'_> {
         Values { before: &self.before, after: &self.after }
+    }
+
+    /// Whether one copy for all these steps must hold the rows against the CHECKs. It cannot do that for some of them only. So
+    /// where a later step adds one in place, it does so only if a validating step has changed a check or what one reads.
+    pub(super) fn need_checks(steps: &[&Self]) -> bool {
+        let Some(last) = steps.iter().rposition(|step| step.validates_checks) else { return false };
+        let changes_checks = |step: &&Self| {
+            let is_checked = |column| step.after.checks.iter().any(|check| check.columns.contains(&column));
+            step.before.checks != step.after.checks || step.values().changed_values().any(is_checked)
+        };
+        steps[..=last].iter().any(changes_checks) || !steps[last + 1..].iter().any(changes_checks)
     }
 
     /// A sentence on why a new AUTO_INCREMENT column is too small for the numbers that a copy of so many rows draws.

@@ -210,7 +210,8 @@ impl Blocks {
         match self.head {
             Head::Start => self.read_first_word(word),
             Head::Create => self.read_object_kind(word),
-            Head::Unnamed(_) if matches!(word, b"IF" | b"NOT" | b"EXISTS" | b"BODY") => {}
+            Head::Unnamed(ProgramKind::Package) if word == b"BODY" => {}
+            Head::Unnamed(_) if matches!(word, b"IF" | b"NOT" | b"EXISTS") => {}
             Head::Unnamed(_) => self.finish_name(),
             Head::Named(_) | Head::Returns if self.parentheses > 0 => {}
             Head::Named(program) => self.after_name(program, word),

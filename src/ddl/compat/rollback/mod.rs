@@ -173,6 +173,9 @@ fn rollback_of_alter(applied: &Applied, operations: &[&Operation]) -> Rollback {
         return no_rollback(NOTHING_TO_UNDO_TEXT);
     }
     let Inverse { mut clauses, mut lost, mut destroys, .. } = inverse;
+    if before.has_fulltext() && !after.has_fulltext() && before.is_innodb() {
+        lost.push("a FULLTEXT index comes back with the server's stopwords".to_owned());
+    }
     let mut trailing = String::new();
     let mut copies = false;
     if let Some(clause) = partitions {

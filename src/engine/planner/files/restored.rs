@@ -12,7 +12,7 @@ use crate::cluster::journal::Journal;
 use crate::cluster::{ClusterError, Session};
 use crate::engine::planner::cluster_state::unobservable_failure;
 use crate::failure::Failure;
-use crate::plan::files::footprint::{NOT_RESTORED, RESTORED, RunFootprint, TableFootprint};
+use crate::plan::files::footprint::{NOT_RESTORED, RESTORED, RunFootprint, TableFootprint, TableMarks};
 use crate::plan::files::ledger::Ledger;
 use crate::plan::files::planned::{FileState, PlannedFile};
 use crate::plan::files::restore::{Doubt, Sign, Today, Verdict, judge};
@@ -100,16 +100,27 @@ impl Inquiry<'_> {
         let is_known = |run: &usize| footprints[*run].is_some();
         // A run of a folder begins with this check, so what was replaced before the last one is not in question.
         let checked = (0..runs.len()).rev().filter(is_known).find(|run| ledger.has_folder_run(&runs[*run]));
-        let today = self.today(database, &footprints, checked.unwrap_or(0)).await?;
-        let tables = |footprint| Option::iter(footprint).flat_map(|it: &RunFootprint| &it.tables).collect();
-        Ok(judge(&Vec::from_iter(footprints.iter().map(tables)), &today))
+        // A file that was named by hand has not checked, and may have run on restored tables. So first: what has it found?
+        let before_unchecked = checked.map(|run| run + 1).filter(|end| (*end..runs.len()).any(|run| is_known(&run)));
+        for end in before_unchecked.into_iter().chain([runs.len()]) {
+            let (judged, later) = footprints.split_at(end);
+            let today = self.today(database, judged, later, checked.unwrap_or(0)).await?;
+            let tables = |footprint| Option::iter(footprint).flat_map(|it: &RunFootprint| &it.tables).collect();
+            match judge(&Vec::from_iter(judged.iter().map(tables)), &today) {
+                Verdict::Applied => {}
+                verdict => return Ok(verdict),
+            }
+        }
+        Ok(Verdict::Applied)
     }
 
-    /// What has become of the runs' tables, and of the database's other ones, since the run in the place `checked`.
+    /// What has become of the runs' tables, and of the database's other ones, since the run in the place `checked`. A
+    /// table that one of the `later` runs has changed counts as that run found it.
     async fn today(
         &mut self,
         database: &str,
         footprints: &[Option<RunFootprint>],
+        later: &[Option<RunFootprint>],
         checked: usize,
     ) -> Result<BTreeMap<TableName, Today>, ClusterError> {
         let known = || footprints.iter().enumerate().filter_map(|(run, footprint)| Some((run, footprint.as_ref()?)));
@@ -120,18 +131,28 @@ impl Inquiry<'_> {
         }
         let mut tables = self.node(&since.node).await?.1.tables_of(database);
         tables.extend(last.keys().copied().cloned());
+        let found_later = |table: &TableName| {
+            let own = later
+                .iter()
+                .flatten()
+                .filter_map(|run| Some((&run.node, run.tables.iter().find(|it| it.table == *table)?)));
+            Vec::from_iter(own.map(|(node, it)| (node.as_str(), &it.before))).into_iter()
+        };
         let (mut today, mut replaced) = (BTreeMap::new(), Vec::new());
         for table in tables {
-            let is_as_left = match last.get(&table) {
+            let is_kept = match (found_later(&table).next(), last.get(&table)) {
+                (Some((_, found)), None) if !found.exists() => continue,
+                (Some((node, found)), _) => {
+                    node == since.node && found.id.is_some_and(|id| Some(id) <= since.highest_id)
+                }
                 // Without an id nothing shows that it was replaced, and clients may have written its old values since.
-                Some((run, _, own)) if *run < checked && own.after.exists() && own.after.id.is_none() => continue,
-                Some((_, node, own)) => own.is_same_table_as_after(self.node(node).await?.1.of(&table)),
-                None => false,
+                (None, Some((run, _, own))) if *run < checked && own.after.exists() && own.after.id.is_none() => {
+                    continue;
+                }
+                (None, Some((_, node, own))) if own.is_same_table_as_after(self.node(node).await?.1.of(&table)) => true,
+                (None, _) => self.is_older(&table, &since.node, since.highest_id).await?,
             };
-            if !is_as_left
-                && !self.is_older(&table, &since.node, since.highest_id).await?
-                && !self.is_cleared(database, &table).await?
-            {
+            if !is_kept && !self.is_cleared(database, &table).await? {
                 replaced.push(table);
                 continue;
             }
@@ -150,7 +171,11 @@ impl Inquiry<'_> {
         if !asked.is_empty() {
             let (session, ids) = self.node(&since.node).await?;
             let marks = table_marks(session, &asked, ids).await?;
-            today.extend(replaced.iter().cloned().zip(marks.into_iter().map(Today::Replaced)));
+            for (table, now) in replaced.iter().zip(marks) {
+                let rows = found_later(table).find_map(|(_, found)| found.rows.clone()).or_else(|| now.rows.clone());
+                let marks = found_later(table).next().map_or(now, |(_, found)| found.clone());
+                today.insert(table.clone(), Today::Replaced(TableMarks { rows, ..marks }));
+            }
         }
         Ok(today)
     }

@@ -157,6 +157,14 @@ fn one_restored_table_is_noticed_behind_later_runs() {
     assert_eq!(database.verdict(), Verdict::Unclear(doubt));
 }
 
+#[test]
+fn one_table_with_its_old_values_proves_no_restore() {
+    let mut database = with_tables(&[&[Step::Convert(0), Step::Convert(1)]]);
+    database.restore(&with_tables(&[]), false);
+    database.tables.entry(1).and_modify(|table| table.sum = 999);
+    assert!(matches!(database.verdict(), Verdict::Unclear(_)));
+}
+
 fn histories() -> impl Strategy<Value = Vec<Vec<Step>>> {
     let kinds = [Step::Create, Step::Drop, Step::AddColumn, Step::DropColumn, Step::Convert, Step::ConvertNewest];
     // The first two tables stay, so that each dump has a table.
