@@ -20,6 +20,7 @@ pub fn tests() -> Vec<Test> {
         test!(Full, a_clean_up_hides_no_restore),
         test!(Full, a_column_that_a_later_file_has_filled_is_not_reverted),
         test!(Full, a_hotfix_hides_no_restore),
+        test!(Full, a_trigger_that_a_restore_has_dropped_is_missed),
         test!(Full, a_stopped_run_is_not_resumed_on_restored_rows),
     ]
 }
@@ -252,5 +253,24 @@ async fn a_hotfix_hides_no_restore() -> Result<(), Error> {
     in_shop(&sandbox, &["apply", &beside.write(("second.sql", "ALTER TABLE price ADD KEY (cents)"))]).expect_code(0);
     folder.apply(&sandbox, &[]).expect_code(3).follow_next().expect_code(0);
     assert_eq!(sum(&sandbox).await?, "1102");
+    Ok(())
+}
+
+async fn a_trigger_that_a_restore_has_dropped_is_missed() -> Result<(), Error> {
+    let sandbox = shared().await;
+    prices(&sandbox).await?;
+    let dump = Dump::of(&sandbox, &[]);
+    let folder = deployed(&sandbox, &["CREATE TRIGGER audit BEFORE INSERT ON price FOR EACH ROW DO 0"]);
+    by_hand(&sandbox, "OPTIMIZE TABLE price").await?;
+    folder.apply(&sandbox, &[]).expect_code(0);
+    Dump::of(&sandbox, &[]).restore(&sandbox).await;
+    folder.apply(&sandbox, &[]).expect_code(0);
+    dump.restore(&sandbox).await;
+    assert_says(&folder.apply(&sandbox, &[]).expect_code(3), &["shop.audit (trigger) is missing"]);
+    folder.apply(&sandbox, &["--accept", "restored"]).expect_code(0);
+    assert_eq!(
+        value(&sandbox, "select count(*) from information_schema.triggers where trigger_schema = 'shop'").await?,
+        "1"
+    );
     Ok(())
 }

@@ -64,6 +64,23 @@ pub(crate) async fn table_marks(
     Ok(all)
 }
 
+/// The marks of these views and stored programs, in their order.
+pub(crate) async fn program_marks(session: &mut Session, programs: &[Object]) -> Result<Vec<TableMarks>, ClusterError> {
+    if programs.is_empty() {
+        return Ok(Vec::new());
+    }
+    let seen = snapshot_of(session, programs).await?;
+    let marks = |program| {
+        let definition = match seen.objects.get(program) {
+            Some(Definition::Known { sql, .. }) => Marks::from([("text".to_owned(), hash_mark(sql))]),
+            Some(_) => Marks::from([("unreadable".to_owned(), 0)]),
+            None => Marks::new(),
+        };
+        TableMarks { definition, ..TableMarks::default() }
+    };
+    Ok(programs.iter().map(marks).collect())
+}
+
 /// Marks for each stored column, so that a change of other columns leaves them as they are.
 async fn row_marks(session: &mut Session, table: &TableName) -> Result<Marks, ClusterError> {
     let listed = format!(

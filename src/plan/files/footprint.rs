@@ -12,6 +12,7 @@ use sha2::{Digest, Sha256};
 
 use crate::plan::Plan;
 use crate::sql::TableName;
+use crate::verify::Object;
 
 /// Accepting this code sets the record back to before the runs that a restore has undone.
 pub(crate) const RESTORED: &str = "restored";
@@ -77,6 +78,9 @@ pub(crate) struct RunFootprint {
     /// The highest id of any table on that node after the run. A table with a higher one was created or rebuilt later.
     pub(crate) highest_id: Option<u64>,
     pub(crate) tables: Vec<TableFootprint>,
+    /// Views, triggers, routines and events. Each is noted like a table without an id, whose name says its kind.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) programs: Vec<(Object, TableFootprint)>,
 }
 
 impl RunFootprint {
@@ -86,7 +90,9 @@ impl RunFootprint {
     /// The tables that a plan's files change, still without marks. The row changes with the numbers in `idle` have changed no row.
     pub(crate) fn of(plan: &Plan, idle: &BTreeSet<usize>) -> Self {
         let mut tables: BTreeMap<(&TableName, &Option<String>), bool> = BTreeMap::new();
+        let mut programs = BTreeSet::new();
         for statement in plan.statements.iter().filter(|it| it.touches_cluster() && !plan.files.all.is_empty()) {
+            programs.extend(statement.old_texts.iter().flatten().map(|text| (&text.object, &statement.source.tenant)));
             let changes_rows = statement.rows().is_some();
             let (named, all) = (&statement.effect.names, &statement.effect.tables);
             let changed = if changes_rows && !named.is_empty() { named } else { all };
@@ -99,13 +105,27 @@ impl RunFootprint {
             let (before, after) = Default::default();
             TableFootprint { table: table.clone(), tenant: tenant.clone(), changes_rows, before, after }
         };
-        Self { tables: tables.into_iter().map(entry).collect(), ..Self::default() }
+        let program = |(object, tenant): (&Object, &Option<String>)| {
+            let name = TableName::new(&object.database, format!("{} ({})", object.name, object.kind.word()));
+            (object.clone(), entry(((&name, tenant), false)))
+        };
+        let programs = programs.into_iter().map(program).collect();
+        Self { tables: tables.into_iter().map(entry).collect(), programs, ..Self::default() }
     }
 
     /// The part of a run for several databases that concerns this one.
     pub(crate) fn of_tenant(&self, database: &str) -> Self {
-        let own = self.tables.iter().filter(|it| it.tenant.as_deref().is_none_or(|name| name == database));
-        Self { node: self.node.clone(), highest_id: self.highest_id, tables: own.cloned().collect() }
+        let is_own = |it: &TableFootprint| it.tenant.as_deref().is_none_or(|name| name == database);
+        Self {
+            node: self.node.clone(),
+            highest_id: self.highest_id,
+            tables: self.tables.iter().filter(|it| is_own(it)).cloned().collect(),
+            programs: self.programs.iter().filter(|(_, it)| is_own(it)).cloned().collect(),
+        }
+    }
+
+    pub(crate) fn tables_and_programs(&self) -> impl Iterator<Item = &TableFootprint> {
+        self.tables.iter().chain(self.programs.iter().map(|(_, it)| it))
     }
 
     /// Reads the footprint from a run's stored plan or summary.

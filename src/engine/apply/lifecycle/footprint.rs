@@ -2,19 +2,19 @@
 
 use std::collections::BTreeSet;
 
-use crate::cluster::facts::table_marks::{TableIds, table_marks};
+use crate::cluster::facts::table_marks::{TableIds, program_marks, table_marks};
 use crate::cluster::{ClusterError, Connector, Session};
 use crate::engine::apply::context::Context;
 use crate::failure::Failure;
 use crate::plan::Plan;
-use crate::plan::files::footprint::{RunFootprint, TableMarks};
+use crate::plan::files::footprint::{RunFootprint, TableFootprint, TableMarks};
 
 /// The footprint of a run that has done nothing yet. `None` if it has no files, or its tables cannot be read.
 pub(crate) async fn footprint_before_run(plan: &Plan, connector: &Connector) -> Option<RunFootprint> {
     let mut footprint = RunFootprint::of(plan, &BTreeSet::new());
-    footprint.node.clone_from(plan.nodes.first().filter(|_| !footprint.tables.is_empty())?);
+    footprint.node.clone_from(plan.nodes.first().filter(|_| footprint.tables_and_programs().next().is_some())?);
     let (_, marks) = marks_now(&footprint, connector).await?;
-    footprint.tables.iter_mut().zip(marks).for_each(|(table, marks)| table.before = marks);
+    entries(&mut footprint).zip(marks).for_each(|(table, marks)| table.before = marks);
     Some(footprint)
 }
 
@@ -31,7 +31,7 @@ pub(super) async fn complete_footprint(mut footprint: RunFootprint, cx: &Context
     }
     let (ids, marks) = marks_now(&footprint, connector).await?;
     footprint.highest_id = ids.highest();
-    footprint.tables.iter_mut().zip(marks).for_each(|(table, marks)| table.after = marks);
+    entries(&mut footprint).zip(marks).for_each(|(table, marks)| table.after = marks);
     Some(footprint)
 }
 
@@ -46,11 +46,18 @@ pub(crate) async fn refusal_to_resume(footprint: &RunFootprint, connector: &Conn
     Some(Failure::refused(text).hint("End the run, and apply the migration again.").next("schema abort"))
 }
 
+fn entries(footprint: &mut RunFootprint) -> impl Iterator<Item = &mut TableFootprint> {
+    footprint.tables.iter_mut().chain(footprint.programs.iter_mut().map(|(_, it)| it))
+}
+
+/// The marks of the tables, and then those of the programs.
 async fn marks_now(footprint: &RunFootprint, connector: &Connector) -> Option<(TableIds, Vec<TableMarks>)> {
     let tables = Vec::from_iter(footprint.tables.iter().map(|it| (&it.table, it.changes_rows)));
+    let programs = Vec::from_iter(footprint.programs.iter().map(|(object, _)| object.clone()));
     let read = async |session: &mut Session| -> Result<_, ClusterError> {
         let ids = TableIds::read(session).await?;
-        let marks = table_marks(session, &tables, &ids).await?;
+        let mut marks = table_marks(session, &tables, &ids).await?;
+        marks.extend(program_marks(session, &programs).await?);
         Ok((ids, marks))
     };
     let seen = Box::pin(connector.observe(connector.node(&footprint.node).ok()?, read)).await;

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::Selector;
-use crate::cluster::facts::table_marks::{TableIds, table_marks};
+use crate::cluster::facts::table_marks::{TableIds, program_marks, table_marks};
 use crate::cluster::journal::Journal;
 use crate::cluster::{ClusterError, Session};
 use crate::engine::planner::cluster_state::unobservable_failure;
@@ -104,8 +104,12 @@ impl Inquiry<'_> {
         let before_unchecked = checked.map(|run| run + 1).filter(|end| (*end..runs.len()).any(|run| is_known(&run)));
         for end in before_unchecked.into_iter().chain([runs.len()]) {
             let (judged, later) = footprints.split_at(end);
-            let today = self.today(database, judged, later, checked.unwrap_or(0)).await?;
-            let tables = |footprint| Option::iter(footprint).flat_map(|it: &RunFootprint| &it.tables).collect();
+            let mut today = self.today(database, judged, later, checked.unwrap_or(0)).await?;
+            // A program has no id. Only beside replaced tables is its change more than somebody's edit.
+            if later.is_empty() && today.values().any(|it| matches!(it, Today::Replaced(marks) if marks.id.is_some())) {
+                today.extend(self.changed_programs(judged).await?);
+            }
+            let tables = |footprint| Option::iter(footprint).flat_map(RunFootprint::tables_and_programs).collect();
             match judge(&Vec::from_iter(judged.iter().map(tables)), &today) {
                 Verdict::Applied => {}
                 verdict => return Ok(verdict),
@@ -178,6 +182,20 @@ impl Inquiry<'_> {
             }
         }
         Ok(today)
+    }
+
+    /// The views and stored programs that are not as the last run left them.
+    async fn changed_programs(
+        &mut self,
+        footprints: &[Option<RunFootprint>],
+    ) -> Result<Vec<(TableName, Today)>, ClusterError> {
+        let all = footprints.iter().flatten().flat_map(|footprint| &footprint.programs);
+        let (objects, last): (Vec<_>, Vec<_>) =
+            BTreeMap::from_iter(all.map(|(object, it)| (object.clone(), it))).into_iter().unzip();
+        let node = self.selector.node.name.clone();
+        let now = program_marks(&mut self.node(&node).await?.0, &objects).await?;
+        let changed = last.into_iter().zip(now).filter(|(last, now)| last.after != *now);
+        Ok(changed.map(|(last, now)| (last.table.clone(), Today::Replaced(now))).collect())
     }
 
     /// Ids differ between nodes, so they are read where they were noted. On another node the marks alone decide.
