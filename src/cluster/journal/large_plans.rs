@@ -27,7 +27,8 @@ impl Journal {
         let list = format!("plan-{}", hex::encode(&Sha256::digest(&text)[..16]));
         let (mut rest, mut seq) = (text.as_str(), 0);
         while !rest.is_empty() {
-            let (piece, after) = rest.split_at(rest.floor_char_boundary(PIECE_BYTES));
+            let end = (1..=PIECE_BYTES).rfind(|end| rest.is_char_boundary(*end)).unwrap_or(rest.len());
+            let (piece, after) = rest.split_at(end);
             let sql = format!(
                 "INSERT IGNORE INTO {}.journal (run, seq, token, at, step, body) VALUES ('{list}', {seq}, 0, UTC_TIMESTAMP(6), \
                  'piece', {})",

@@ -391,7 +391,7 @@ async fn proxysql_with_a_dba_at_work() -> Outcome {
         let row = format!("{group},127.0.0.1,{},0,{rest}", nodes[node].port());
         proxy.servers().await["runtime_mysql_servers"].iter().any(|it| it.starts_with(&row))
     };
-    let child = roll(&config).spawn().unwrap();
+    let run = tokio::spawn(ended(roll(&config).spawn().unwrap()));
     until("n1 is drained", async || has_row(20, 0, "ONLINE,0,").await).await;
     let opts = OptsBuilder::from_opts(sandbox.app_opts()?).tcp_port(nodes[0].port()).prefer_socket(Some(false));
     let mut straggler = Conn::new(opts).await.unwrap();
@@ -400,7 +400,6 @@ async fn proxysql_with_a_dba_at_work() -> Outcome {
     until("n2 writes", async || has_row(10, 1, "ONLINE").await).await;
     proxy.run_all(&["SAVE MYSQL SERVERS TO DISK".into()]).await;
     straggler.disconnect().await.unwrap();
-    let run = tokio::spawn(ended(child));
     while !run.is_finished() {
         assert!(!has_row(10, 2, "ONLINE").await, "the read-only n3 is the writer again");
     }

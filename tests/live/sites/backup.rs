@@ -36,7 +36,8 @@ pub async fn dump(node: &Node) -> String {
 }
 
 pub async fn dump_as_it_is(node: &Node) -> String {
-    let arguments = ["--single-transaction", "--master-data=2", "--gtid", "--databases", "app", "galera_schema"];
+    let arguments =
+        ["--single-transaction", "--master-data=2", "--gtid", "--routines", "--databases", "app", "galera_schema"];
     String::from_utf8(run("mariadb-dump", node, &arguments, b"").await).unwrap()
 }
 
