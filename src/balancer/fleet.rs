@@ -216,6 +216,15 @@ impl Fleet {
         Ok(users)
     }
 
+    /// The longest [`Balancer::read_only_delay`] of those that answer.
+    pub(crate) async fn read_only_delay(&self) -> Duration {
+        let mut longest = Duration::ZERO;
+        for balancer in &self.balancers {
+            longest = longest.max(balancer.read_only_delay().await.unwrap_or_default());
+        }
+        longest
+    }
+
     /// Whether every balancer can be used: reachable, willing, and with all names known. Changes nothing.
     ///
     /// # Errors

@@ -135,6 +135,11 @@ pub trait Balancer: Send + Sync {
         self.remember(node)
     }
 
+    /// For how long it may still send writes to a node that has got `read_only`, because its monitor has not looked yet.
+    fn read_only_delay(&self) -> Pending<'_, std::time::Duration> {
+        Box::pin(async { Ok(std::time::Duration::ZERO) })
+    }
+
     /// `saved`, with what is found now in places that it does not hold yet, such as a backend that the configuration
     /// has got since. Changes nothing.
     fn extend<'a>(&'a self, _node: &'a str, saved: &'a SavedState) -> Pending<'a, SavedState> {

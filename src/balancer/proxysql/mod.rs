@@ -342,7 +342,7 @@ impl ProxySql {
     async fn capture_before_drain(&self, node: &str, standby: Option<&str>) -> Result<BeforeDrain, Error> {
         let (host, port) = self.server(node)?;
         let mut admin = self.connect().await?;
-        let tables = self.tables(&mut admin).await?;
+        let tables = self.settled_tables(&mut admin, (host, port)).await?;
         let expected = match standby {
             Some(standby) => tables.with_writable_standby((host, port), self.server(standby)?),
             None => Ok(tables.clone()),
@@ -353,6 +353,14 @@ impl ProxySql {
         let disk = self.rows_on_disk(&mut admin, (host, port)).await;
         admin.close().await;
         Ok(BeforeDrain { host: host.to_owned(), port, tables, uptime, disk })
+    }
+
+    /// The tables before a drain of `server`. Under load the monitor takes a healthy node offline for one check, because
+    /// `max_transactions_behind` is 0 by default. So this waits for two checks, at their default interval of 5 s.
+    async fn settled_tables(&self, admin: &mut Admin, server: Server<'_>) -> Result<Tables, Error> {
+        let is_unsettled =
+            |tables: &Tables| tables.misplaced_server(server).is_some() && !self.is_drain_in_force(tables, server);
+        retry!(44, Backoff::Steady(250), self.tables(admin).await, Ok(tables) if is_unsettled(tables))
     }
 
     /// What a LOAD has to publish to drain the server, when nothing speaks against it.
@@ -375,7 +383,7 @@ impl ProxySql {
 
     async fn set_drain_by(&self, admin: &mut Admin, found: &BeforeDrain) -> Result<(), Error> {
         let server = found.server();
-        let tables = self.tables(admin).await?;
+        let tables = self.settled_tables(admin, server).await?;
         if tables.runtime_rows_of(server).next().is_none() {
             let uptime = self.uptime(admin).await?;
             return Err(self.server_gone_error(found, uptime));
@@ -679,6 +687,19 @@ impl Balancer for ProxySql {
 
     fn remember_with_standby<'a>(&'a self, node: &'a str, standby: Option<&'a str>) -> Pending<'a, SavedState> {
         Box::pin(async move { Ok(SavedState::Proxysql(self.capture_before_drain(node, standby).await?)) })
+    }
+
+    fn read_only_delay(&self) -> Pending<'_, Duration> {
+        // In a Galera group the standby is a backup again once the writer is back. A replication group has both as writers.
+        const MILLIS: &str = "SELECT SUM(variable_value) FROM global_variables WHERE variable_name IN \
+            ('mysql-monitor_read_only_interval', 'mysql-monitor_read_only_timeout') AND EXISTS (SELECT 1 FROM \
+            runtime_mysql_replication_hostgroups)";
+        Box::pin(async move {
+            let mut admin = self.connect().await?;
+            let millis = admin.value(MILLIS).await?.and_then(|value| value.parse().ok());
+            admin.close().await;
+            Ok(Duration::from_millis(millis.unwrap_or(0)))
+        })
     }
 
     fn drain<'a>(&'a self, _node: &'a str, saved: &'a SavedState) -> Pending<'a, ()> {

@@ -88,10 +88,13 @@ pub(super) const DRAIN_CHECK: &str = "drain";
 
 /// The finding for the first node whose drain a balancer would refuse. The run reports a balancer that does not answer.
 pub(super) async fn undrainable_node(connector: &Connector, settings: &Settings, plan: &Plan) -> Option<Finding> {
+    /// A balancer may wait for its monitor to put a node back.
+    const TRIAL_TIMEOUT: Duration = Duration::from_secs(15);
     let fleet = fleet(connector, settings)?;
+    timeout(BALANCER_TIMEOUT, fleet.monitors()).await.ok()?.ok()?;
     for node in &plan.nodes {
         let trial = fleet.capture(node, plan.read_only_standby_of(node));
-        let Err(error) = timeout(BALANCER_TIMEOUT, trial).await.ok()? else { continue };
+        let Err(error) = timeout(TRIAL_TIMEOUT, trial).await.ok()? else { continue };
         if error.trouble != Trouble::Refused {
             return None;
         }

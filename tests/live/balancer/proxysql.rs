@@ -353,24 +353,21 @@ async fn proxysql_with_read_only_readers() -> Outcome {
     let read_only = async |node: usize| sandbox.nodes()[node].execute("SET GLOBAL read_only = ON").await;
     PLAIN.apply(&proxies, &sandbox).await;
     let workload = load(&sandbox, &proxies[0], DATABASE).await;
-    // The monitor keeps a node in the offline group for a moment, after its read_only has changed.
-    let lay_out = async |layout: &Layout| {
-        layout.apply(&proxies, &sandbox).await;
-        let is_laid_out = |row: &String| !row.starts_with("9999,");
-        until("no node is offline", async || {
-            proxies[0].servers().await["runtime_mysql_servers"].iter().all(is_laid_out)
-        })
-        .await;
-    };
     read_only(0).await?;
-    lay_out(&ONE_WRITER[0]).await;
+    ONE_WRITER[0].apply(&proxies, &sandbox).await;
     let refused = ended(roll(&config).spawn().unwrap()).await.expect_code(3);
     assert_says(&refused, &["A roll would stop at node n1", "last server of host group 30"]);
 
     read_only(1).await?;
     for layout in [&ONE_WRITER[0], &REPLICATION] {
-        lay_out(layout).await;
-        let (before, from) = (proxies[0].servers().await, workload.now());
+        layout.apply(&proxies, &sandbox).await;
+        // Under load the monitor takes a node offline for a moment, now and then.
+        let mut before = proxies[0].servers().await;
+        while before["runtime_mysql_servers"].iter().any(|row| row.starts_with("9999,")) {
+            tokio::time::sleep(Duration::from_millis(200)).await;
+            before = proxies[0].servers().await;
+        }
+        let from = workload.now();
         ended(roll(&config).args(["--accept", "read-only-lifted"]).spawn().unwrap()).await.expect_code(0);
         settled(&proxies[0], &before, layout.name).await;
         assert_eq!(failed(&workload, from), [], "{}", layout.name);

@@ -89,11 +89,13 @@ impl Turns {
         let traffic =
             cx.run.fleet.traffic_with_retries().await.map_err(|error| balancer_fault(&cx.run.reporter, error))?;
         let name = cx.nodes.name(node);
-        // ProxySQL moves sessions back by itself, but those in a transaction must end it before `read_only` returns.
-        let has_transactions = writer.read_only_standby.as_ref() == Some(&name)
-            && cx.run.fleet.attached(&name).await.is_ok_and(|sessions| !sessions.is_empty())
+        // ProxySQL moves sessions back by itself, but those in a transaction must end it before `read_only` returns. In a
+        // replication group it even sends new ones until its monitor has looked.
+        let would_get_writes = writer.read_only_standby.as_ref() == Some(&name)
+            && (cx.run.fleet.attached(&name).await.is_ok_and(|sessions| !sessions.is_empty())
+                || !cx.run.fleet.read_only_delay().await.is_zero())
             && cx.run.fleet.capture(&name, None).await.is_ok();
-        if has_transactions || traffic.has_clients_of_writer(&name, &writer.node) {
+        if would_get_writes || traffic.has_clients_of_writer(&name, &writer.node) {
             self.save_balancer_state(cx, node).await
         } else {
             Ok(())
@@ -115,6 +117,8 @@ impl Turns {
         }
         if writer.read_only_standby.as_ref() == Some(&name) {
             set_read_only(&mut cx.nodes, &cx.run.reporter, node, writer.standby_read_only()).await?;
+            let delay = cx.run.fleet.read_only_delay().await.min(MONITOR_WITHIN);
+            cx.nodes.wait_for("the load balancers to see the read-only standby", delay).sit_out().await;
         }
         if is_drained { self.admit(cx, node).await } else { Ok(Answer::Done) }
     }
