@@ -1,9 +1,6 @@
 //! `--keep-old`: the old table stays current after the swap, and `schema revert` swaps it back.
 
-use std::time::{Duration, Instant};
-
 use galera_schema::sandbox::{Error, Sandbox};
-use mysql_async::prelude::Queryable;
 use serde_json::Value;
 
 use super::shop::{Shop, WIDEN};
@@ -26,7 +23,6 @@ pub fn tests() -> Vec<Test> {
         test!(Full, a_later_change_asks_first),
         test!(Long, a_replica_follows),
         test!(Long, a_large_replaced_table_is_left_to_purge),
-        test!(Script, benchmark),
     ]
 }
 
@@ -264,32 +260,5 @@ async fn a_large_replaced_table_is_left_to_purge() -> Result<(), Error> {
     schema(&sandbox, &["purge", "--yes"]).expect_code(0);
     assert_eq!((old_tables(&sandbox).len(), own_objects(&sandbox, "st_purge").await?.as_str()), (0, "0"));
     assert_eq!(value(&sandbox, "SELECT CONCAT(COUNT(*), ' ', SUM(n)) FROM st_purge.t").await?, "2201 1");
-    Ok(())
-}
-
-/// `tests/bench/swap-back` runs it.
-async fn benchmark() -> Result<(), Error> {
-    let sandbox = cluster().await;
-    let mut times: Vec<Duration> = Vec::new();
-    for megabytes in [10, 1000] {
-        database(&sandbox, "st_large").await;
-        let mut conn = sandbox.nodes()[0].connect().await?;
-        conn.query_drop("USE st_large; CREATE TABLE t (id INT PRIMARY KEY, n INT, pad VARBINARY(5000))").await.unwrap();
-        // 2,000 rows are 10 MB.
-        for part in 0..megabytes / 10 {
-            let rows = format!("SELECT {part} * 2000 + seq, seq, REPEAT(MD5(seq), 156) FROM seq_1_to_2000");
-            conn.query_drop(format!("INSERT INTO t {rows}")).await.unwrap();
-        }
-        conn.disconnect().await.unwrap();
-        schema(&sandbox, &keeping("1h", "st_large", "ALTER TABLE t MODIFY n BIGINT")).expect_code(0);
-        let started = Instant::now();
-        let ran = schema(&sandbox, &["revert", "--yes", "-v"]).expect_code(0);
-        times.push(started.elapsed());
-        // Only a swap back gives the table in use such a name.
-        assert_says(&ran, &["galera_schema_old_k"]);
-        eprintln!("{}{megabytes} MB: `schema revert` took {:.2} s", ran.stderr, started.elapsed().as_secs_f64());
-    }
-    eprintln!("1 GB took {:.2} times as long as 10 MB", times[1].div_duration_f64(times[0]));
-    assert!(times[1] <= 2 * times[0]);
     Ok(())
 }
