@@ -207,7 +207,7 @@ async fn status_names_the_holder_of_a_row() -> Result<(), Error> {
     let seen = status(&sandbox, 4);
     let stuck = &seen["hang"]["stuck"][0];
     assert_eq!(json!([stuck["node"], stuck["cause"], stuck["holders"]]), json!(["n2", "row_lock", [holder.id()]]));
-    assert!(seen["hang"]["way_out"].to_string().contains("wsrep_slave_threads"));
+    assert!(seen["hang"]["way_out"].to_string().contains("end it with KILL"));
     n2.execute(&format!("kill {}", holder.id())).await?;
     caught_up(n2).await;
     status(&sandbox, 0);
