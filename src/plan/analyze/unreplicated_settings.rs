@@ -146,7 +146,8 @@ pub(crate) fn why_timestamp_may_differ(
         "With explicit_defaults_for_timestamp = OFF the server may give `{name}` the default CURRENT_TIMESTAMP in this statement, on \
          some nodes and not on others. Give the column a default first, or SET explicit_defaults_for_timestamp = ON."
     );
-    Some(Reason::new("setting-not-replicated", text))
+    // This code rules a roll out too.
+    Some(Reason::new("rows-differ", text))
 }
 
 #[cfg(test)]
