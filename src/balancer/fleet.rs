@@ -216,15 +216,6 @@ impl Fleet {
         Ok(users)
     }
 
-    /// The longest [`Balancer::read_only_delay`] of those that answer.
-    pub(crate) async fn read_only_delay(&self) -> Duration {
-        let mut longest = Duration::ZERO;
-        for balancer in &self.balancers {
-            longest = longest.max(balancer.read_only_delay().await.unwrap_or_default());
-        }
-        longest
-    }
-
     /// Whether every balancer can be used: reachable, willing, and with all names known. Changes nothing.
     ///
     /// # Errors
@@ -415,7 +406,7 @@ impl Fleet {
             let Err(mut error) = outcome else { continue };
             // The one that failed is put back as well: it may have been changed in part.
             for balancer in self.balancers[..=at].iter().rev() {
-                if let Err(left) = self.put_back(balancer.as_ref(), saved).await {
+                if let Err(left) = self.put_back(balancer.as_ref(), saved, false).await {
                     error.left.push(failed_admit_note(saved, &left, &error.message));
                 }
             }
@@ -569,13 +560,18 @@ impl Fleet {
     /// # Errors
     /// The first failure, with everything that is left in [`Error::left`].
     pub async fn admit(&self, saved: &FleetSaved) -> Result<(), Error> {
+        self.admit_as(saved, false).await
+    }
+
+    /// Like [`Fleet::admit`]. A node that `has_read_only` gets no writes from a balancer that goes by that.
+    pub(crate) async fn admit_as(&self, saved: &FleetSaved, has_read_only: bool) -> Result<(), Error> {
         let mut first: Option<Error> = self.unconfigured_balancer(saved).map(|label| {
             let message =
                 format!("Node {} was drained there, and this configuration does not have the balancer.", saved.node);
             Error::new(Trouble::Settings, label, message).left(format!("{} may be drained in {label}", saved.node))
         });
         for balancer in &self.balancers {
-            if let Err(error) = self.put_back(balancer.as_ref(), saved).await {
+            if let Err(error) = self.put_back(balancer.as_ref(), saved, has_read_only).await {
                 match &mut first {
                     None if error.left.is_empty() => {
                         let left = failed_admit_note(saved, &error, &error.message);
@@ -617,9 +613,10 @@ impl Fleet {
         Ok(())
     }
 
-    async fn put_back(&self, balancer: &dyn Balancer, saved: &FleetSaved) -> Result<(), Error> {
+    async fn put_back(&self, balancer: &dyn Balancer, saved: &FleetSaved, has_read_only: bool) -> Result<(), Error> {
         let state = self.state(balancer, saved)?;
-        retry_while_unreachable(|| balancer.admit(&saved.node, state)).await
+        let admit = if has_read_only { Balancer::admit_read_only } else { Balancer::admit };
+        retry_while_unreachable(|| admit(balancer, &saved.node, state)).await
     }
 
     fn state<'a>(&self, balancer: &dyn Balancer, saved: &'a FleetSaved) -> Result<&'a SavedState, Error> {

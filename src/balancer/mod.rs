@@ -135,11 +135,6 @@ pub trait Balancer: Send + Sync {
         self.remember(node)
     }
 
-    /// For how long it may still send writes to a node that has got `read_only`, because its monitor has not looked yet.
-    fn read_only_delay(&self) -> Pending<'_, std::time::Duration> {
-        Box::pin(async { Ok(std::time::Duration::ZERO) })
-    }
-
     /// `saved`, with what is found now in places that it does not hold yet, such as a backend that the configuration
     /// has got since. Changes nothing.
     fn extend<'a>(&'a self, _node: &'a str, saved: &'a SavedState) -> Pending<'a, SavedState> {
@@ -177,6 +172,11 @@ pub trait Balancer: Send + Sync {
 
     /// Puts back exactly what `saved` holds and reads it back. Does not wait for health checks.
     fn admit<'a>(&'a self, node: &'a str, saved: &'a SavedState) -> Pending<'a, ()>;
+
+    /// Like [`Balancer::admit`] for a node that has `read_only`. A balancer that goes by that sends it no writes.
+    fn admit_read_only<'a>(&'a self, node: &'a str, saved: &'a SavedState) -> Pending<'a, ()> {
+        self.admit(node, saved)
+    }
 
     /// Whether the node is back where it was found as far as sessions go: `None` when it is, else what is missing,
     /// which may come with the next health check.

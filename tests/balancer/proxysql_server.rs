@@ -323,6 +323,10 @@ impl State {
                 .map(|name| vec![(*name).to_owned()])
                 .collect(),
             ),
+            "SELECT * FROM runtime_mysql_replication_hostgroups" => table(
+                &["writer_hostgroup", "reader_hostgroup"],
+                Vec::from_iter(self.replication.then(|| vec!["10".to_owned(), "20".to_owned()])),
+            ),
             _ if sql.contains(" FROM runtime_mysql_replication_hostgroups") => {
                 let hostgroups: &[&str] = if self.replication { &["10", "20"] } else { &[] };
                 table(&["hostgroup"], hostgroups.iter().map(|hostgroup| vec![(*hostgroup).to_owned()]).collect())

@@ -63,6 +63,9 @@ pub(super) struct Tables {
     /// Host groups that other monitors lay out: replication host groups, for example.
     #[serde(default)]
     pub moved: BTreeSet<u32>,
+    /// The readers' host group of each replication group, by that of its writers. Only the present ones count.
+    #[serde(skip)]
+    pub reader_of: BTreeMap<u32, u32>,
 }
 
 impl Tables {
@@ -309,19 +312,22 @@ impl Tables {
     /// What a LOAD has to publish so that `node` is back. It changes only the rows of the node and of its heir, so it undoes
     /// nothing that a monitor or an administrator has done meanwhile.
     ///
-    /// A monitor keeps a desynced node in the offline group, whatever its `read_only`. One that `is_read_only` is left there
+    /// A monitor keeps a desynced node in the offline group, whatever its `read_only`. One that `has_read_only` is left there
     /// until the monitor's next check.
     pub(super) fn runtime_for_return(
         &self,
         found: &Tables,
         node: Server<'_>,
         given: &Given,
-        is_read_only: bool,
+        has_read_only: bool,
     ) -> Vec<ServerRow> {
         let repair = |row: ServerRow| {
             if row.server() == node { self.restored_row(&row, &found.runtime, given) } else { row }
         };
         let mut image: Vec<ServerRow> = self.in_force().into_iter().map(repair).collect();
+        if has_read_only {
+            self.demote_to_reader(node, &mut image);
+        }
         for group in found.groups_of(node).filter(|group| self.groups.contains(group)) {
             let is_writer = |row: &ServerRow| row.hostgroup == group.writer && row.status == "ONLINE";
             let was_writer = |server: Server<'_>| found.runtime_rows_of(server).any(is_writer);
@@ -330,7 +336,7 @@ impl Tables {
             };
             let heirs = image.iter().filter(|row| is_writer(row) && !was_writer(row.server()));
             let heir = heirs.min_by_key(|row| row.rank()).filter(|_| was_writer(node)).cloned();
-            if let Some(own) = own_in(&image, group.offline).filter(|_| !is_read_only) {
+            if let Some(own) = own_in(&image, group.offline).filter(|_| !has_read_only) {
                 let places =
                     if heir.is_some() { found.places_as_backup(group, node) } else { found.places_in(group, node) };
                 found.place(&mut image, group, &own, places);
@@ -343,6 +349,20 @@ impl Tables {
             }
         }
         image
+    }
+
+    /// Moves `node` from the writers of its replication groups to their readers. The monitor does not look at a server that is
+    /// `OFFLINE_SOFT`, so it would do that only after the return: writes would fail until then, and then lose their connections.
+    fn demote_to_reader(&self, node: Server<'_>, image: &mut Vec<ServerRow>) {
+        for (&writers, &readers) in &self.reader_of {
+            let Some(at) = image.iter().position(|row| row.server() == node && row.hostgroup == writers) else {
+                continue;
+            };
+            let as_reader = ServerRow { hostgroup: readers, ..image.remove(at) };
+            if row_with_same_key(image, &as_reader).is_none() {
+                image.push(as_reader);
+            }
+        }
     }
 
     /// Gives the server of `row` just these places in a Galera group. They get the attributes that they have in these tables,
@@ -609,10 +629,28 @@ mod tests {
     #[test]
     fn a_desynced_writer_takes_its_place_back_unless_it_has_read_only() {
         let offline = "10,1,SHUNNED,100,200 10,2,ONLINE,200,200 20,1,ONLINE,100,200 9999,3,ONLINE,0,0";
-        for (is_read_only, expected) in [(false, ONE_WRITER), (true, &offline.replace(",0,0", ",300,200"))] {
+        for (has_read_only, expected) in [(false, ONE_WRITER), (true, &offline.replace(",0,0", ",300,200"))] {
             let found = galera(MEMORY, ONE_WRITER);
-            let image = galera(MEMORY, offline).runtime_for_return(&found, NODE3, &Given::new(), is_read_only);
+            let image = galera(MEMORY, offline).runtime_for_return(&found, NODE3, &Given::new(), has_read_only);
             assert_eq!(sorted(image), sorted(rows(expected)));
+        }
+    }
+
+    #[test]
+    fn a_writer_of_a_replication_group_that_has_got_read_only_returns_as_a_reader() {
+        for (found, expected) in [
+            ("10,2,ONLINE,200,200 20,2,ONLINE,7,200", "20,2,ONLINE,7,200"),
+            ("10,2,ONLINE,200,200", "20,2,ONLINE,200,200"),
+            ("10,2,ONLINE,200,200 77,2,ONLINE,1,1", "20,2,ONLINE,200,200 77,2,ONLINE,1,1"),
+        ] {
+            let with_others = |own: &str| format!("10,3,ONLINE,300,200 20,1,ONLINE,100,200 {own}");
+            let drained = with_others(&found.replace("ONLINE", "OFFLINE_SOFT"));
+            let now = Tables { reader_of: [(10, 20)].into(), ..plain(MEMORY, &drained) };
+            for (has_read_only, expected) in [(true, expected), (false, found)] {
+                let found = plain(MEMORY, &with_others(found));
+                let image = now.runtime_for_return(&found, NODE2, &Given::new(), has_read_only);
+                assert_eq!(sorted(image), sorted(rows(&with_others(expected))));
+            }
         }
     }
 

@@ -36,7 +36,7 @@ const RETRY_BACKOFF: Backoff = Backoff::Steady(200);
 #[derive(Clone, Copy)]
 enum Direction {
     Drain,
-    Return,
+    Return { has_read_only: bool },
 }
 
 /// Tables besides `mysql_servers` that a LOAD publishes, each with a counterpart `runtime_...`; versions have more or fewer.
@@ -145,7 +145,10 @@ impl ProxySql {
         let groups = groups.ok_or_else(|| self.unexpected_format("runtime_mysql_galera_hostgroups"))?;
         let moved = admin.rows(MONITORED_HOSTGROUPS_QUERY).await?.into_iter().flat_map(Record::into_values).flatten();
         let moved = moved.filter_map(|hostgroup| hostgroup.parse().ok()).collect();
-        Ok(Tables { memory, runtime, groups: groups.into_iter().flatten().collect(), moved })
+        let pairs = admin.rows("SELECT * FROM runtime_mysql_replication_hostgroups").await?;
+        let reader_of = pairs.iter().map(read_replication_group).collect::<Option<_>>();
+        let reader_of = reader_of.ok_or_else(|| self.unexpected_format("runtime_mysql_replication_hostgroups"))?;
+        Ok(Tables { memory, runtime, groups: groups.into_iter().flatten().collect(), moved, reader_of })
     }
 
     /// Refuses while a table that goes with `mysql_servers` holds edits that a LOAD would publish.
@@ -224,11 +227,11 @@ impl ProxySql {
             RETRY_BACKOFF,
             match change {
                 Direction::Drain => self.set_drain_by(&mut admin, found).await,
-                Direction::Return => self.put_back_by(&mut admin, found).await,
+                Direction::Return { has_read_only } => self.put_back_by(&mut admin, found, has_read_only).await,
             },
             Err(error) if error.trouble == Trouble::NotObeyed
         );
-        if result.is_ok() && matches!(change, Direction::Return) {
+        if result.is_ok() && matches!(change, Direction::Return { .. }) {
             self.take_drain_off_disk(&mut admin, found).await;
         }
         admin.close().await;
@@ -455,8 +458,8 @@ impl ProxySql {
         })
     }
 
-    async fn put_back(&self, found: &BeforeDrain) -> Result<(), Error> {
-        let result = self.drain_or_return(found, Direction::Return).await;
+    async fn put_back(&self, found: &BeforeDrain, has_read_only: bool) -> Result<(), Error> {
+        let result = self.drain_or_return(found, Direction::Return { has_read_only }).await;
         if result.is_ok() {
             let mut given = self.given.lock().unwrap_or_else(PoisonError::into_inner);
             given.retain(|(_, host, port), _| (host.as_str(), *port) != found.server());
@@ -473,7 +476,7 @@ impl ProxySql {
         })
     }
 
-    async fn put_back_by(&self, admin: &mut Admin, found: &BeforeDrain) -> Result<(), Error> {
+    async fn put_back_by(&self, admin: &mut Admin, found: &BeforeDrain, has_read_only: bool) -> Result<(), Error> {
         let (was, server) = (&found.tables, found.server());
         let (now, given) = (self.tables(admin).await?, self.given_limits());
         if now.runtime_rows_of(server).next().is_none() {
@@ -486,7 +489,7 @@ impl ProxySql {
             return self.write(admin, &now.memory, &end).await.map(drop);
         }
         self.refuse_unloaded_edits(admin).await?;
-        let image = now.runtime_for_return(was, server, &given, is_read_only(admin, server).await);
+        let image = now.runtime_for_return(was, server, &given, has_read_only);
         let back = self.publish(admin, &now, &image, &end).await?;
         if !back.is_back(was, server, &given) {
             let rows = described(back.runtime_rows_of(server));
@@ -514,14 +517,10 @@ impl ProxySql {
     }
 }
 
-/// Whether the Galera monitor saw `read_only` at its last check of a server.
-async fn is_read_only(admin: &mut Admin, (host, port): Server<'_>) -> bool {
-    let sql = format!(
-        "SELECT read_only FROM monitor.mysql_server_galera_log WHERE hostname={} AND port={port} AND error IS NULL ORDER BY \
-         time_start_us DESC LIMIT 1",
-        quote(host)
-    );
-    admin.value(&sql).await.is_ok_and(|value| value.as_deref() == Some("YES"))
+/// The writers' and the readers' host group in a row of `runtime_mysql_replication_hostgroups`.
+fn read_replication_group(record: &Record) -> Option<(u32, u32)> {
+    let number = |column: &str| record.get(column)?.as_deref()?.parse().ok();
+    number("writer_hostgroup").zip(number("reader_hostgroup"))
 }
 
 /// The sessions that hold a connection to a server. One that is not pinned gives it back after each transaction.
@@ -689,19 +688,6 @@ impl Balancer for ProxySql {
         Box::pin(async move { Ok(SavedState::Proxysql(self.capture_before_drain(node, standby).await?)) })
     }
 
-    fn read_only_delay(&self) -> Pending<'_, Duration> {
-        // In a Galera group the standby is a backup again once the writer is back. A replication group has both as writers.
-        const MILLIS: &str = "SELECT SUM(variable_value) FROM global_variables WHERE variable_name IN \
-            ('mysql-monitor_read_only_interval', 'mysql-monitor_read_only_timeout') AND EXISTS (SELECT 1 FROM \
-            runtime_mysql_replication_hostgroups)";
-        Box::pin(async move {
-            let mut admin = self.connect().await?;
-            let millis = admin.value(MILLIS).await?.and_then(|value| value.parse().ok());
-            admin.close().await;
-            Ok(Duration::from_millis(millis.unwrap_or(0)))
-        })
-    }
-
     fn drain<'a>(&'a self, _node: &'a str, saved: &'a SavedState) -> Pending<'a, ()> {
         Box::pin(async move { self.drain_or_return(self.before_drain(saved)?, Direction::Drain).await })
     }
@@ -711,7 +697,11 @@ impl Balancer for ProxySql {
     }
 
     fn admit<'a>(&'a self, _node: &'a str, saved: &'a SavedState) -> Pending<'a, ()> {
-        Box::pin(async move { self.put_back(self.before_drain(saved)?).await })
+        Box::pin(async move { self.put_back(self.before_drain(saved)?, false).await })
+    }
+
+    fn admit_read_only<'a>(&'a self, _node: &'a str, saved: &'a SavedState) -> Pending<'a, ()> {
+        Box::pin(async move { self.put_back(self.before_drain(saved)?, true).await })
     }
 
     fn missing<'a>(&'a self, _node: &'a str, saved: &'a SavedState) -> Pending<'a, Option<String>> {

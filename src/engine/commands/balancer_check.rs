@@ -233,8 +233,7 @@ async fn put_back_what_another_left(
         })?;
         fleet.give_up(gone, &[&saved])?;
         fleet.is_that_of(&saved)?;
-        drain::resync_and_wait_ready(connector, &saved).await?;
-        fleet.admit(&saved).await?;
+        drain::resync_and_wait_ready(connector, &saved).await?.put_back(fleet, &saved).await?;
         let text = format!("{} was left drained by an interrupted test. It is back in rotation as before.", saved.node);
         report_without_run(Event::Hint { node: None, text }, sink);
     }

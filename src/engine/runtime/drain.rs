@@ -9,7 +9,7 @@ use super::node_state::{provider, set_desync};
 use super::process_list::{ProcessList, Unlisted};
 use super::signals::Stop;
 use super::wait::Wait;
-use crate::balancer::{Emptied, Error, FleetSaved, Progress, Rules, Trouble, Watch};
+use crate::balancer::{Emptied, Error, Fleet, FleetSaved, Progress, Rules, Trouble, Watch};
 use crate::cluster::{ClusterError, Connector, Members, Session};
 use crate::event::Event;
 use crate::failure::sentence;
@@ -99,22 +99,34 @@ pub(crate) async fn keep_drained(run: &mut ActiveRun<'_>, saved: &mut FleetSaved
 }
 
 /// Proof that a node is ready, Synced and in the primary component. Only such a node gets clients.
-pub(crate) struct Ready(());
+#[derive(Clone, Copy)]
+pub(crate) struct Ready {
+    has_read_only: bool,
+}
 
-/// Why a node must not have clients now; `None` when it may.
-async fn why_not_ready(connector: &Connector, name: &str) -> Result<Option<&'static str>, ClusterError> {
-    let now = connector.observe(connector.node(name)?, provider).await?;
+impl Ready {
+    /// Puts the node back in every balancer, without waiting for their health checks.
+    pub(crate) async fn put_back(self, fleet: &Fleet, saved: &FleetSaved) -> Result<(), Error> {
+        fleet.admit_as(saved, self.has_read_only).await
+    }
+}
+
+/// # Errors
+/// Why the node must not have clients now.
+async fn check_ready(connector: &Connector, name: &str) -> Result<Ready, String> {
+    let now = async { connector.observe(connector.node(name)?, provider).await }.await;
+    let now = now.map_err(|error| error.to_string())?;
     // A node that sees most of the others need not wait for the answer of one that hangs.
     let sees_most = 2 * now.cluster_size > connector.nodes().len() as u64;
     if now.primary && !sees_most && Members::read(connector).await.is_in_other_component(name) {
-        return Ok(Some("it is a cluster of its own, and the other nodes do not count it"));
+        return Err("it is a cluster of its own, and the other nodes do not count it".into());
     }
-    Ok(match (now.primary, now.ready, now.state) {
-        (true, true, 4) => None,
-        (false, ..) => Some("it has lost the other nodes (wsrep_cluster_status)"),
-        (_, false, _) => Some("it takes no statements (wsrep_ready is OFF)"),
-        _ => Some("it is not Synced"),
-    })
+    match (now.primary, now.ready, now.state) {
+        (true, true, 4) => Ok(Ready { has_read_only: now.has_read_only }),
+        (false, ..) => Err("it has lost the other nodes (wsrep_cluster_status)".into()),
+        (_, false, _) => Err("it takes no statements (wsrep_ready is OFF)".into()),
+        _ => Err("it is not Synced".into()),
+    }
 }
 
 /// Waits until a node may have clients, or says why it may not. `meanwhile` runs after each look that fails.
@@ -126,10 +138,9 @@ pub(crate) async fn wait_until_ready(
 ) -> Result<Ready, String> {
     let mut wait = Wait::new(format!("node {name} to be ready for clients"), within, Stop::NEVER);
     loop {
-        let why = match why_not_ready(connector, name).await {
-            Ok(None) => return Ok(Ready(())),
-            Ok(Some(why)) => why.to_owned(),
-            Err(error) => error.to_string(),
+        let why = match check_ready(connector, name).await {
+            Ok(ready) => return Ok(ready),
+            Err(why) => why,
         };
         meanwhile().await;
         wait.pause(POLL_INTERVAL).await.map_err(|_| sentence(format!("Node {name} is kept from clients: {why}")))?;
@@ -145,8 +156,8 @@ pub(crate) async fn resync_and_wait_ready(connector: &Connector, saved: &FleetSa
 }
 
 /// Puts every balancer back as it was found, and waits until the node serves.
-pub(crate) async fn admit(run: &mut ActiveRun<'_>, saved: &FleetSaved, _: Ready) -> Result<(), Error> {
-    run.fleet.admit(saved).await?;
+pub(crate) async fn admit(run: &mut ActiveRun<'_>, saved: &FleetSaved, ready: Ready) -> Result<(), Error> {
+    ready.put_back(&run.fleet, saved).await?;
     run.fleet.wait_until_served(saved).await?;
     run.drain_was_lost = false;
     run.writer.avoid_node(None).await;

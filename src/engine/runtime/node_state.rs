@@ -25,9 +25,11 @@ pub(crate) struct Provider {
     pub(crate) cluster_uuid: String,
     pub(crate) conversions: String,
     pub(crate) osu_method: String,
+    pub(crate) has_read_only: bool,
 }
 
-const SETTINGS: &str = "SELECT @@GLOBAL.wsrep_desync, @@GLOBAL.slave_type_conversions, @@GLOBAL.wsrep_OSU_method";
+const SETTINGS: &str =
+    "SELECT @@GLOBAL.wsrep_desync, @@GLOBAL.slave_type_conversions, @@GLOBAL.wsrep_OSU_method, @@GLOBAL.read_only";
 
 pub(crate) async fn provider(session: &mut Session) -> Result<Provider, ClusterError> {
     session.send_ahead(&[SETTINGS, wsrep_status::QUERY]).await?;
@@ -53,6 +55,7 @@ async fn read_provider(session: &mut Session) -> Result<Provider, ClusterError> 
         cluster_uuid: status.text("wsrep_cluster_state_uuid").to_owned(),
         conversions: variable(1)?,
         osu_method: variable(2)?,
+        has_read_only: !matches!(variable(3)?.as_str(), "0" | "OFF"),
     })
 }
 

@@ -359,7 +359,12 @@ async fn proxysql_with_read_only_readers() -> Outcome {
     assert_says(&refused, &["A roll would stop at node n1", "last server of host group 30"]);
 
     read_only(1).await?;
-    for layout in [&ONE_WRITER[0], &REPLICATION] {
+    let listed_as_writers = Layout { name: "replication, listed as writers", servers: WRITERS, ..REPLICATION };
+    for (layout, writers_read) in
+        [(&ONE_WRITER[0], true), (&REPLICATION, true), (&listed_as_writers, true), (&REPLICATION, false)]
+    {
+        let set = format!("SET mysql-monitor_writer_is_also_reader = '{writers_read}'");
+        proxies[0].run_all(&[set, "LOAD MYSQL VARIABLES TO RUNTIME".into()]).await;
         layout.apply(&proxies, &sandbox).await;
         // Under load the monitor takes a node offline for a moment, now and then.
         let mut before = proxies[0].servers().await;

@@ -89,12 +89,9 @@ impl Turns {
         let traffic =
             cx.run.fleet.traffic_with_retries().await.map_err(|error| balancer_fault(&cx.run.reporter, error))?;
         let name = cx.nodes.name(node);
-        // ProxySQL moves sessions back by itself, but those in a transaction must end it before `read_only` returns. In a
-        // replication group it even sends new ones until its monitor has looked.
-        let would_get_writes = writer.read_only_standby.as_ref() == Some(&name)
-            && (cx.run.fleet.attached(&name).await.is_ok_and(|sessions| !sessions.is_empty())
-                || !cx.run.fleet.read_only_delay().await.is_zero())
-            && cx.run.fleet.capture(&name, None).await.is_ok();
+        // A standby gets `read_only` back while it is drained, because a write that meets it would fail.
+        let would_get_writes =
+            writer.read_only_standby.as_ref() == Some(&name) && cx.run.fleet.capture(&name, None).await.is_ok();
         if would_get_writes || traffic.has_clients_of_writer(&name, &writer.node) {
             self.save_balancer_state(cx, node).await
         } else {
@@ -117,8 +114,6 @@ impl Turns {
         }
         if writer.read_only_standby.as_ref() == Some(&name) {
             set_read_only(&mut cx.nodes, &cx.run.reporter, node, writer.standby_read_only()).await?;
-            let delay = cx.run.fleet.read_only_delay().await.min(MONITOR_WITHIN);
-            cx.nodes.wait_for("the load balancers to see the read-only standby", delay).sit_out().await;
         }
         if is_drained { self.admit(cx, node).await } else { Ok(Answer::Done) }
     }
@@ -293,10 +288,11 @@ impl Turns {
         let Some(saved) = self.returned.get(&name).filter(|_| !self.out.contains_key(&name)).cloned() else {
             return false;
         };
-        if !run.fleet.is_shut_again(&saved).await.unwrap_or(false)
-            || self.wait_until_ready(nodes, plan, run, node).await.is_err()
-            || run.fleet.admit(&saved).await.is_err()
-        {
+        if !run.fleet.is_shut_again(&saved).await.unwrap_or(false) {
+            return false;
+        }
+        let Ok(ready) = self.wait_until_ready(nodes, plan, run, node).await else { return false };
+        if ready.put_back(&run.fleet, &saved).await.is_err() {
             return false;
         }
         run.reporter

@@ -115,14 +115,14 @@ impl<'a> KeptOut<'a> {
     pub(crate) async fn admit(&self, name: &str, gone_balancers: &[String]) -> Result<bool, Failure> {
         let (node, mut list) = (self.connector.node(name)?, self.read().await?);
         let Some(saved) = list.saved_state_of(node).cloned() else { return Ok(false) };
-        wait_until_ready(self.connector, name, SYNCED_WITHIN, async || ())
+        let ready = wait_until_ready(self.connector, name, SYNCED_WITHIN, async || ())
             .await
             .map_err(|why| Failure::refused(why).next("schema status"))?;
         let mut fleet = self.fleet(Node { name: saved.node.clone(), address: node.address.clone() })?;
         fleet.give_up(gone_balancers, &[&saved])?;
         fleet.retain_saved_balancers(&saved);
         fleet.is_that_of(&saved)?;
-        fleet.admit(&saved).await?;
+        ready.put_back(&fleet, &saved).await?;
         list.nodes.remove(&saved.node);
         self.write(&mut list).await?;
         Ok(true)
