@@ -24,7 +24,7 @@ impl SqlThread {
         format!("STOP SLAVE {}SQL_THREAD", self.name())
     }
 
-    pub(crate) fn start_sql(&self) -> String {
+    fn start_sql(&self) -> String {
         format!("START SLAVE {}SQL_THREAD", self.name())
     }
 
@@ -41,6 +41,15 @@ impl SqlThread {
 
     pub(crate) async fn stands(&self, session: &mut Session) -> Result<bool, ClusterError> {
         self.has_status(session, |row| Ok(row.get::<String>("Slave_SQL_Running")? == "No")).await
+    }
+
+    /// A sentence on how to start the thread by hand without losing a transaction.
+    pub(crate) fn start_advice(&self) -> String {
+        format!(
+            "If its I/O thread runs, `{}` there starts it. If not, a start can drop the relay log: save that first, unless \
+             the source still has its transactions.",
+            self.start_sql()
+        )
     }
 
     /// # Errors

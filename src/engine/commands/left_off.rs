@@ -15,10 +15,10 @@ pub(crate) async fn left_off(connector: &Connector, settings: &Settings) -> Vec<
         let (node, mut found) = (session.node().to_owned(), Vec::new());
         for thread in threads.iter().filter(|thread| thread.node == node) {
             if thread.is_untouched(session).await.unwrap_or(true) && thread.stands(session).await.unwrap_or(true) {
-                let start = thread.start_sql();
                 found.push(format!(
-                    "A run has left replication into {node} stopped. `schema resume` and the next run start it again. \
-                     So does `{start}` there."
+                    "A run has left replication into {node} stopped. `schema resume` and the next run start it again, if that \
+                     loses nothing. {}",
+                    thread.start_advice()
                 ));
             }
         }

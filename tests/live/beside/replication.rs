@@ -1,5 +1,6 @@
 //! One node replicates from a server outside the cluster, which commits 100 transactions a second.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -65,6 +66,18 @@ impl Replicating {
 
     async fn runs(&self) -> bool {
         self.replica().status("Slaves_running").await.unwrap().as_deref() == Some("1")
+    }
+
+    /// Kills a run of `sql` while it has the SQL thread stopped.
+    async fn kill_while_stopped(&self, config: &Path, sql: &str) {
+        let mut run = Running::in_step(config, &["apply", "--yes", "-e", sql]);
+        while !run.last_event().contains("toi_sent") && self.runs().await {
+            assert!(run.next_event());
+            until("the run stands", async || run.stands_still()).await;
+        }
+        run.signal(Signal::SIGKILL);
+        run.end();
+        assert!(!self.runs().await);
     }
 
     async fn ends_equal(self) -> Result<(), Error> {
@@ -146,15 +159,7 @@ async fn drawn_changes(count: usize, seed: u64) -> Result<(), Error> {
 async fn is_started_again_after_a_kill_and_never_ends_silently() -> Result<(), Error> {
     let site = Replicating::up(false).await;
     let (cluster, config) = (&site.cluster, quick_config(&site.cluster));
-    let add = |name: &str| format!("ALTER TABLE shop.orders ADD {name} INT");
-    let mut run = Running::in_step(config.path(), &["apply", "--yes", "-e", &add("a")]);
-    while !run.last_event().contains("toi_sent") && site.runs().await {
-        assert!(run.next_event());
-        until("the run stands", async || run.stands_still()).await;
-    }
-    run.signal(Signal::SIGKILL);
-    run.end();
-    assert!(!site.runs().await);
+    site.kill_while_stopped(config.path(), "ALTER TABLE shop.orders ADD a INT").await;
     until("status names it", async || schema(cluster, &["status"]).stdout.contains("has left replication into n2"))
         .await;
     schema(cluster, &["resume", "--yes"]).expect_code(0);
@@ -201,7 +206,18 @@ async fn keeps_its_relay_log_and_outlives_a_stop_that_still_waits() -> Result<()
     until("the relay log has a backlog", async || shows("state", "%MASTER_DELAY%").await).await;
     replica.execute("STOP SLAVE IO_THREAD").await?;
     assert_says(&schema(cluster, &create).expect_code(3), &["relay log"]);
-    replica.execute("STOP SLAVE; CHANGE MASTER TO MASTER_DELAY = 0; START SLAVE").await?;
+
+    // The I/O thread is stopped while a killed run has the SQL thread stopped.
+    replica.execute("START SLAVE IO_THREAD").await?;
+    site.kill_while_stopped(config.path(), "CREATE TABLE shop.third (id INT PRIMARY KEY)").await;
+    replica.execute("STOP SLAVE IO_THREAD").await?;
+    let caution = "a start can drop the relay log: save that first";
+    until("status names it", async || schema(cluster, &["status"]).stdout.contains("has left replication")).await;
+    assert_says(&schema(cluster, &["status"]), &[caution]);
+    assert_says(&schema(cluster, &["resume", "--yes"]).expect_code(6), &[caution]);
+    assert!(!site.runs().await);
+    replica.execute("CHANGE MASTER TO MASTER_DELAY = 0; START SLAVE").await?;
+    schema(cluster, &["resume", "--yes"]).expect_code(0);
 
     // The thread waits for a row, and so does the run's STOP. That outlives the process.
     let mut holder = replica.connect().await?;

@@ -114,9 +114,9 @@ impl Nodes {
             match async { thread.start(self.observer(node).await?).await }.await {
                 Ok(()) => self.stopped_threads.retain(|it| it != thread),
                 Err(error) => problems.push(format!(
-                    "Replication into {} is still stopped. Run `{}` there. {error}",
+                    "Replication into {} is still stopped. {error} {}",
                     thread.node,
-                    thread.start_sql()
+                    thread.start_advice()
                 )),
             }
         }
