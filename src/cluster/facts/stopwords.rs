@@ -30,7 +30,7 @@ impl Stopwords {
         );
         let rows = session.query(&block).await?;
         let Some(row) = rows.first() else { return Ok(None) };
-        let table = row.get::<Option<String>>(1)?.filter(|name| !name.is_empty());
+        let table = row.get::<Option<String>>(1)?;
         Ok(row.get::<Option<String>>(0)?.map(|enabled| Self { enabled: enabled != "0", table }))
     }
 

@@ -79,10 +79,9 @@ fn check_auto_increment(table: &Table, flaws: &mut Vec<String>) {
 /// A table whose first INSERT crashes the server, and in a cluster every server (measured on 10.11.19 and 11.8.9; no issue is known).
 fn check_crash_on_insert(table: &Table, flaws: &mut Vec<String>) {
     let mut before = table.columns.iter().take_while(|column| !same_name(&column.name, "FTS_DOC_ID"));
-    let fulltext = table.is_innodb() && table.keys.iter().any(|key| key.kind == KeyType::Fulltext);
-    if fulltext
+    if table.is_innodb()
+        && table.numbers_its_documents()
         && let Some(column) = before.find(|column| column.is_virtual())
-        && table.column("FTS_DOC_ID").is_some()
     {
         flaws.push(format!(
             "With a FULLTEXT key the server would crash at the next INSERT, because the virtual column `{}` stands before FTS_DOC_ID. \

@@ -346,10 +346,7 @@ impl Questions<'_> {
     /// The check for duplicates in FTS_DOC_ID, which a new FULLTEXT key of InnoDB does not allow (seen on 10.11.19).
     fn fts_doc_id_check(&self, before: &Table, after: &Table) -> Option<DataCheck> {
         const DOC_ID_COLUMN: &str = "FTS_DOC_ID";
-        let counted = |table: &Table| {
-            table.column(DOC_ID_COLUMN).is_some() && table.keys.iter().any(|key| key.kind == KeyType::Fulltext)
-        };
-        (after.is_innodb() && counted(after) && !counted(before))
+        (after.is_innodb() && after.numbers_its_documents() && !before.numbers_its_documents())
             .then(|| self.duplicate_parts_check(&[quote(DOC_ID_COLUMN)], &[DOC_ID_COLUMN]))?
     }
 
