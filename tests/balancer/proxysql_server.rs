@@ -4,6 +4,7 @@
 //! word, no prepared statements, no reset, every error 1045, no rollback, LOAD publishes the whole memory table, and
 //! the Galera monitor lays out its group anew at each check, so that an OFFLINE_SOFT server is ONLINE again.
 
+use std::collections::BTreeMap;
 use std::net::{TcpListener, TcpStream};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -56,6 +57,8 @@ pub struct State {
     /// Sessions: user and the port of the node that they are attached to.
     pub sessions: Vec<(String, u16)>,
     pub uptime: u64,
+    /// Tables of one value that a client has created, by name.
+    pub notes: BTreeMap<String, String>,
     /// Every statement that was run.
     pub log: Vec<String>,
     /// Commands other than COM_QUERY and COM_QUIT.
@@ -221,6 +224,7 @@ impl State {
         self.memory = self.disk.clone();
         self.runtime = self.disk.clone();
         self.uptime = 0;
+        self.notes.clear();
         self.check();
     }
 
@@ -267,6 +271,17 @@ impl State {
             Some("BEGIN" | "ROLLBACK" | "COMMIT") => Answer::Ok(0, String::new()),
             Some("SET") => Answer::Ok(0, "ERROR: Unknown global variable: 'nosuch'.".into()),
             Some("SELECT" | "select" | "SHOW") => self.select(sql),
+            Some("CREATE") => {
+                let (name, text) = sql.trim_start_matches("CREATE TABLE ").split_once(" AS SELECT '").unwrap();
+                match self.notes.insert(name.into(), text.trim_end_matches("' AS note").replace("''", "'")) {
+                    Some(_) => sqlite(format!("table {name} already exists")),
+                    None => Answer::Ok(0, String::new()),
+                }
+            }
+            Some("DROP") => match self.notes.remove(sql.trim_start_matches("DROP TABLE ")) {
+                Some(_) => Answer::Ok(0, String::new()),
+                None => sqlite("no such table".into()),
+            },
             Some("UPDATE") => self.update(sql),
             Some("INSERT") => self.insert(sql),
             Some("DELETE") => self.delete(sql),
@@ -319,10 +334,12 @@ impl State {
                     "mysql_galera_hostgroups",
                     "runtime_mysql_galera_hostgroups",
                 ]
-                .iter()
-                .map(|name| vec![(*name).to_owned()])
+                .into_iter()
+                .chain(self.notes.keys().map(String::as_str))
+                .map(|name| vec![name.to_owned()])
                 .collect(),
             ),
+            _ if sql.starts_with("SELECT note FROM ") => one("note", &self.notes[&sql["SELECT note FROM ".len()..]]),
             "SELECT * FROM runtime_mysql_replication_hostgroups" => table(
                 &["writer_hostgroup", "reader_hostgroup"],
                 Vec::from_iter(self.replication.then(|| vec!["10".to_owned(), "20".to_owned()])),

@@ -5,7 +5,7 @@
 //! with an error in the info text, and every error has the number 1045. So: text only, one statement a packet, no
 //! pool, no reset, and nothing is believed that was not read back.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use mysql_async::prelude::Queryable;
@@ -93,6 +93,10 @@ impl Admin {
     /// The first value of the first row.
     pub(super) async fn value(&mut self, sql: &str) -> Result<Option<String>, Error> {
         Ok(self.rows(sql).await?.into_iter().next().and_then(|row| row.into_values().next().flatten()))
+    }
+
+    pub(super) async fn table_names(&mut self) -> Result<BTreeSet<String>, Error> {
+        Ok(self.rows("SHOW TABLES").await?.into_iter().flat_map(Record::into_values).flatten().collect())
     }
 
     /// Runs one statement that changes something; returns how many rows it changed.

@@ -212,8 +212,8 @@ impl Tables {
         Ok(())
     }
 
-    /// `mysql_servers` without what a LOAD of this program leaves there when it is cut off half-way: for a moment the table
-    /// holds what is in force, with the rows that a monitor has made.
+    /// `mysql_servers` without the rows that a monitor has made. They are there after the fetch from a peer, and after a LOAD
+    /// of a run up to format 8 that was cut off.
     fn memory_without_leftovers(&self, found: &Tables, node: Server<'_>) -> Vec<ServerRow> {
         let ours = |row: &ServerRow| {
             found.runtime_rows_of(row.server()).any(|was| {
@@ -327,6 +327,7 @@ impl Tables {
         let mut image: Vec<ServerRow> = self.in_force().into_iter().map(repair).collect();
         if has_read_only {
             self.demote_to_reader(node, &mut image);
+            return image;
         }
         for group in found.groups_of(node).filter(|group| self.groups.contains(group)) {
             let is_writer = |row: &ServerRow| row.hostgroup == group.writer && row.status == "ONLINE";
@@ -336,7 +337,7 @@ impl Tables {
             };
             let heirs = image.iter().filter(|row| is_writer(row) && !was_writer(row.server()));
             let heir = heirs.min_by_key(|row| row.rank()).filter(|_| was_writer(node)).cloned();
-            if let Some(own) = own_in(&image, group.offline).filter(|_| !has_read_only) {
+            if let Some(own) = own_in(&image, group.offline) {
                 let places =
                     if heir.is_some() { found.places_as_backup(group, node) } else { found.places_in(group, node) };
                 found.place(&mut image, group, &own, places);
@@ -351,14 +352,19 @@ impl Tables {
         image
     }
 
-    /// Moves `node` from the writers of its replication groups to their readers. The monitor does not look at a server that is
-    /// `OFFLINE_SOFT`, so it would do that only after the return: writes would fail until then, and then lose their connections.
+    /// Moves `node` from the writers and backup writers to the readers. A monitor would do that too late, so that writes fail
+    /// and then lose their connections. That of a replication group does not even look at a server that is `OFFLINE_SOFT`.
     fn demote_to_reader(&self, node: Server<'_>, image: &mut Vec<ServerRow>) {
-        for (&writers, &readers) in &self.reader_of {
+        let of_galera =
+            self.groups.iter().flat_map(|group| [(group.backup, group.reader), (group.writer, group.reader)]);
+        for (writers, readers) in self.reader_of.clone().into_iter().chain(of_galera) {
             let Some(at) = image.iter().position(|row| row.server() == node && row.hostgroup == writers) else {
                 continue;
             };
-            let as_reader = ServerRow { hostgroup: readers, ..image.remove(at) };
+            let row = image.remove(at);
+            // SHUNNED is what a Galera monitor calls a writer that waits as a backup.
+            let row = if row.status == "SHUNNED" { row.with_status("ONLINE") } else { row };
+            let as_reader = ServerRow { hostgroup: readers, ..row };
             if row_with_same_key(image, &as_reader).is_none() {
                 image.push(as_reader);
             }
@@ -651,6 +657,21 @@ mod tests {
                 let image = now.runtime_for_return(&found, NODE2, &Given::new(), has_read_only);
                 assert_eq!(sorted(image), sorted(rows(&with_others(expected))));
             }
+        }
+    }
+
+    #[test]
+    fn a_writer_of_a_galera_group_that_has_got_read_only_leaves_its_heir_in_place() {
+        for (found, now) in [
+            (
+                ONE_WRITER,
+                "10,1,SHUNNED,100,200 10,2,ONLINE,200,200 20,1,ONLINE,100,200 10,3,SHUNNED,0,0 20,3,ONLINE,0,0",
+            ),
+            (MEMORY, "10,1,ONLINE,100,200 10,2,ONLINE,200,200 10,3,ONLINE,0,0"),
+        ] {
+            let image = galera(MEMORY, now).runtime_for_return(&galera(MEMORY, found), NODE3, &Given::new(), true);
+            let others = now.split_once(" 10,3").unwrap().0;
+            assert_eq!(sorted(image), sorted(rows(&format!("{others} 30,3,ONLINE,300,200"))));
         }
     }
 

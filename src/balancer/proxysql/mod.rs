@@ -2,11 +2,13 @@
 //!
 //! Its configuration has three floors: disk, memory (what an administrator edits) and runtime (what is in force). A LOAD
 //! publishes the whole memory table, so for that moment the table holds what is in force, and afterwards what its
-//! administrator left there. `layout.rs` decides what to write, and `disk.rs` takes out a drain that somebody has saved.
+//! administrator left there. `layout.rs` decides what to write, `publish.rs` writes it, and `disk.rs` takes out a drain that
+//! somebody has saved.
 
 mod admin;
 mod disk;
 mod layout;
+mod publish;
 mod servers;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,7 +19,8 @@ use serde::{Deserialize, Serialize};
 
 use self::admin::{Admin, AdminLogin, Record};
 use self::layout::{GaleraGroup, Given, Tables};
-use self::servers::{Server, ServerRow, apply_changes_to, change_statements, quote};
+use self::publish::Load;
+use self::servers::{Server, ServerRow, quote};
 use super::password::Password;
 use super::{
     Balancer, BalancerEntry, Client, DownServer, Error, Kept, NodeView, Pending, SavedState, Standing, Traffic,
@@ -153,8 +156,7 @@ impl ProxySql {
 
     /// Refuses while a table that goes with `mysql_servers` holds edits that a LOAD would publish.
     async fn refuse_unloaded_edits(&self, admin: &mut Admin) -> Result<(), Error> {
-        let known: BTreeSet<String> =
-            admin.rows("SHOW TABLES").await?.into_iter().flat_map(Record::into_values).flatten().collect();
+        let known = admin.table_names().await?;
         for table in PUBLISHED_TABLES {
             let runtime_table = format!("runtime_{table}");
             if !known.contains(table) || !known.contains(&runtime_table) {
@@ -181,42 +183,6 @@ impl ProxySql {
             }
         }
         Ok(())
-    }
-
-    /// Changes the memory table as `from` becomes `to`, and reads it back. What people change at the same moment stays.
-    async fn write(&self, admin: &mut Admin, from: &[ServerRow], to: &[ServerRow]) -> Result<Vec<ServerRow>, Error> {
-        for sql in change_statements("mysql_servers", from, to) {
-            admin.change(&sql).await?;
-        }
-        let now = self.server_rows(admin, "mysql_servers").await?;
-        if apply_changes_to(from, to, &now) == now.iter().cloned().collect() {
-            Ok(now)
-        } else {
-            Err(self.concurrent_edit_error())
-        }
-    }
-
-    fn concurrent_edit_error(&self) -> Error {
-        self.error(Trouble::NotObeyed, "ProxySQL's mysql_servers is not what was written; is somebody else editing it?")
-    }
-
-    /// Brings `image` into force, and leaves `end` in the memory table. What is in force then.
-    async fn publish(
-        &self,
-        admin: &mut Admin,
-        now: &Tables,
-        image: &[ServerRow],
-        end: &[ServerRow],
-    ) -> Result<Tables, Error> {
-        let written: BTreeSet<ServerRow> = self.write(admin, &now.memory, image).await?.into_iter().collect();
-        if written != image.iter().cloned().collect() {
-            // An edit has come this moment. It is not ours to publish.
-            self.write(admin, image, &now.memory).await?;
-            return Err(self.concurrent_edit_error());
-        }
-        admin.change("LOAD MYSQL SERVERS TO RUNTIME").await?;
-        self.write(admin, image, end).await?;
-        self.tables(admin).await
     }
 
     /// Drains a server or returns it. Tries again where somebody else, or a peer, changed the tables at the same moment.
@@ -385,6 +351,7 @@ impl ProxySql {
     }
 
     async fn set_drain_by(&self, admin: &mut Admin, found: &BeforeDrain) -> Result<(), Error> {
+        self.finish_cut_off_load(admin, found).await?;
         let server = found.server();
         let tables = self.settled_tables(admin, server).await?;
         if tables.runtime_rows_of(server).next().is_none() {
@@ -398,11 +365,12 @@ impl ProxySql {
         }
         let end = tables.memory_for_drain(&found.tables, server, |hostgroup| self.manages_hostgroup(hostgroup));
         if self.is_drain_in_force(&tables, server) {
-            // One that was cut off may have left the table as it was published.
+            // A peer may have left the table as it was published.
             return self.write(admin, &tables.memory, &end).await.map(drop);
         }
         let image = self.checked_runtime_for_drain(admin, &tables, server).await?;
-        let now = self.publish(admin, &tables, &image, &end).await?;
+        self.publish(admin, found, &Load { before: tables.memory, image, after: end }).await?;
+        let now = self.tables(admin).await?;
         if self.is_drain_in_force(&now, server) {
             return Ok(());
         }
@@ -477,6 +445,7 @@ impl ProxySql {
     }
 
     async fn put_back_by(&self, admin: &mut Admin, found: &BeforeDrain, has_read_only: bool) -> Result<(), Error> {
+        self.finish_cut_off_load(admin, found).await?;
         let (was, server) = (&found.tables, found.server());
         let (now, given) = (self.tables(admin).await?, self.given_limits());
         if now.runtime_rows_of(server).next().is_none() {
@@ -490,7 +459,8 @@ impl ProxySql {
         }
         self.refuse_unloaded_edits(admin).await?;
         let image = now.runtime_for_return(was, server, &given, has_read_only);
-        let back = self.publish(admin, &now, &image, &end).await?;
+        self.publish(admin, found, &Load { before: now.memory, image, after: end }).await?;
+        let back = self.tables(admin).await?;
         if !back.is_back(was, server, &given) {
             let rows = described(back.runtime_rows_of(server));
             return Err(self.error(
