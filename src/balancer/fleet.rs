@@ -314,11 +314,18 @@ impl Fleet {
     /// # Errors
     /// When a balancer cannot be read, when too few nodes would go on serving, or when it must not be drained now.
     pub async fn remember(&self, node: &str) -> Result<FleetSaved, Error> {
-        self.check_enough_serve_without(node).await?;
-        self.capture(node, None).await
+        self.remember_with_standby(node, None).await
     }
 
-    /// Like [`Fleet::remember`], without counting the nodes that go on serving. `standby` gives up its `read_only` before the drain.
+    /// Like [`Fleet::remember`], where `standby` gives up its `read_only` before the drain.
+    pub(crate) async fn remember_with_standby(&self, node: &str, standby: Option<&str>) -> Result<FleetSaved, Error> {
+        // The nodes are counted last, because the capture waits for one that a monitor has taken offline for a moment.
+        let saved = self.capture(node, standby).await;
+        self.check_enough_serve_without(node).await?;
+        saved
+    }
+
+    /// Like [`Fleet::remember_with_standby`], without counting the nodes that go on serving.
     pub(crate) async fn capture(&self, node: &str, standby: Option<&str>) -> Result<FleetSaved, Error> {
         let mut balancers = BTreeMap::new();
         for balancer in &self.balancers {

@@ -246,6 +246,22 @@ async fn what_people_change_of_the_drained_node_stays() {
 }
 
 #[tokio::test]
+async fn a_node_that_the_monitor_takes_offline_for_one_check_counts_as_serving() {
+    let server = Server::start(MEMORY, group(1, 0));
+    let check_with = |ill: Vec<u16>| {
+        server.state().ill = ill;
+        server.state().check();
+    };
+    check_with(vec![46061]);
+    let fleet = Fleet::open(&[settings(kind(&[server.port], "radmin"))], &nodes(), 2).unwrap();
+    let recover = async {
+        tokio::time::sleep(std::time::Duration::from_millis(300)).await;
+        check_with(Vec::new());
+    };
+    tokio::join!(fleet.remember("n2"), recover).0.unwrap();
+}
+
+#[tokio::test]
 async fn another_cluster_that_is_down_stays_as_it_is() {
     for group in [None, group(1, 0)] {
         let server = Server::start(&format!("{MEMORY} 110,7,ONLINE,1,1 110,8,ONLINE,1,1"), group);
@@ -281,6 +297,22 @@ async fn killed_at(server: &Server, statement: &'static str, work: impl Future<O
     };
     server.state().hang_at = None;
     killed
+}
+
+#[tokio::test]
+async fn a_kill_at_a_load_loses_no_row_of_a_server_that_the_monitor_has_moved() {
+    for at in ["CREATE", "UPDATE", "INSERT", "DELETE", "LOAD", "DROP"] {
+        let server = Server::start(MEMORY, group(1, 0));
+        server.state().ill = vec![46061];
+        server.state().check();
+        let (before, saved) = (tables(&server).0, of(&server).remember("n1").await.unwrap());
+        server.state().ill = Vec::new();
+        server.state().check();
+        killed_at(&server, at, of(&server).drain(&saved)).await;
+        of(&server).admit(&saved).await.unwrap();
+        assert_eq!(tables(&server).0, before, "{at}");
+        assert!(server.state().notes.is_empty(), "{at}");
+    }
 }
 
 #[tokio::test]

@@ -468,6 +468,11 @@ impl<'a> Planning<'a> {
         if let Some(finding) = Box::pin(writer::undrainable_node(self.connector, self.settings, plan)).await {
             return Some(finding);
         }
+        if let Some(finding) =
+            Box::pin(writer::read_only_sharer(self.connector, self.settings, plan, &self.cluster.nodes)).await
+        {
+            return Some(finding);
+        }
         let Choices { stage, carried, aside, .. } = self.choices;
         let to_run = stage == Stage::BeforeRun && carried.is_none() && plan.refused().next().is_none();
         Box::pin(writer::staying_clients(self.connector, self.settings, plan, to_run, aside)).await

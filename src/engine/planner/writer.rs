@@ -15,7 +15,7 @@ use crate::engine::runtime::signals::Stop;
 use crate::engine::runtime::wait::Wait;
 use crate::join::join_all;
 use crate::plan::check::{Finding, Verdict};
-use crate::plan::facts::NodeObservation;
+use crate::plan::facts::{NodeObservation, seen_node};
 use crate::plan::{AfterDrainTimeout, Method, NO_BALANCER, Override, Plan, Writer, roll_order};
 
 /// The timeout for the balancers. It can be short: only a roll needs them, and it asks again.
@@ -110,6 +110,33 @@ pub(super) async fn undrainable_node(connector: &Connector, settings: &Settings,
         return Some(Finding { node: Some(node.clone()), ..Finding::new(DRAIN_CHECK, Verdict::Failed, saw, advice) });
     }
     None
+}
+
+/// The finding for a node with `read_only` that would get a share of the writer's clients, and does not give it up for that.
+pub(super) async fn read_only_sharer(
+    connector: &Connector,
+    settings: &Settings,
+    plan: &Plan,
+    nodes: &[NodeObservation],
+) -> Option<Finding> {
+    let writer = plan.writer.as_ref()?;
+    let rejects_writes = |name: &&str| {
+        writer.read_only_standby.as_deref() != Some(name)
+            && seen_node(nodes, name).is_some_and(|it| it.is_on("read_only"))
+    };
+    nodes.iter().map(|it| &*it.node).find(rejects_writes)?;
+    let views = timeout(BALANCER_TIMEOUT, fleet(connector, settings)?.observe()).await.ok()?;
+    let views = views.into_iter().map(|(_, view)| view.ok()).collect::<Option<Vec<_>>>()?;
+    // Which of the writer's places gets the writes is unknown. One without such a node may be that place.
+    let places = views.iter().flat_map(|view| view.sharers_of(&writer.node));
+    let sharers = places.map(|sharers| sharers.into_iter().find(rejects_writes)).collect::<Option<Vec<_>>>()?;
+    let sharer = (*sharers.first()?).to_owned();
+    let saw = format!(
+        "Node {sharer} shares a host group with the writer {}, so it would get writes during that node's turn. read_only is ON there.",
+        writer.node
+    );
+    let advice = "Set it to OFF there for this run, or take the node out of the writers' host group.";
+    Some(Finding { node: Some(sharer), ..Finding::new(DRAIN_CHECK, Verdict::Failed, saw, advice) })
 }
 
 /// The finding for clients that would not leave a drained node. A plan that is `to_run` watches them until they have

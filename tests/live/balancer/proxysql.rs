@@ -13,6 +13,7 @@ use mysql_async::{Conn, OptsBuilder};
 
 use crate::folders::assert_says;
 use crate::real_proxysql::ProxySql;
+use crate::resume::Running;
 use crate::servers::balancer;
 use crate::support::{Need, Ran, Test, program, schema_with, until};
 
@@ -29,6 +30,7 @@ pub fn tests() -> Vec<Test> {
         test!(Search, proxysql_with_pinned_sessions),
         test!(Search, proxysql_with_read_only_readers),
         test!(Search, proxysql_with_a_dba_at_work),
+        test!(Search, proxysql_with_a_failover_to_the_standby),
         test!(Search, proxysql_knows_a_node_that_is_away),
     ];
     tests.map(|test| test.needs(Need { what: "ProxySQL", is_met: || balancer("ProxySQL").is_some() })).into()
@@ -359,10 +361,25 @@ async fn proxysql_with_read_only_readers() -> Outcome {
     assert_says(&refused, &["A roll would stop at node n1", "last server of host group 30"]);
 
     read_only(1).await?;
+    let by_weight = Layout { name: "plain, by weight", servers: &[(10, 0, 1), (10, 1, 1), (10, 2, 60_000)], ..PLAIN };
+    by_weight.apply(&proxies, &sandbox).await;
+    let refused = ended(roll(&config).args(["--accept", "read-only-lifted"]).spawn().unwrap()).await.expect_code(3);
+    assert_says(&refused, &["Node n2 shares a host group with the writer n3"]);
+
+    let standby_first = Layout {
+        name: "galera, the standby weighs most",
+        servers: &[(10, 0, 300), (10, 1, 200), (10, 2, 100)],
+        ..ONE_WRITER[0]
+    };
     let listed_as_writers = Layout { name: "replication, listed as writers", servers: WRITERS, ..REPLICATION };
-    for (layout, writers_read) in
-        [(&ONE_WRITER[0], true), (&REPLICATION, true), (&listed_as_writers, true), (&REPLICATION, false)]
-    {
+    for (layout, writers_read) in [
+        (&ONE_WRITER[0], true),
+        (&standby_first, true),
+        (&THREE_WRITERS[0], true),
+        (&REPLICATION, true),
+        (&listed_as_writers, true),
+        (&REPLICATION, false),
+    ] {
         let set = format!("SET mysql-monitor_writer_is_also_reader = '{writers_read}'");
         proxies[0].run_all(&[set, "LOAD MYSQL VARIABLES TO RUNTIME".into()]).await;
         layout.apply(&proxies, &sandbox).await;
@@ -407,6 +424,27 @@ async fn proxysql_with_a_dba_at_work() -> Outcome {
     }
     run.await.unwrap().expect_code(0);
     assert_eq!(proxy.servers().await["disk.mysql_servers"], before["disk.mysql_servers"]);
+    Ok(())
+}
+
+/// During the turn of the writer n3, a DBA gives it `read_only`. Then only its standby n1 can take writes.
+async fn proxysql_with_a_failover_to_the_standby() -> Outcome {
+    let (sandbox, proxies, config) = cluster(1).await;
+    let nodes = sandbox.nodes();
+    for standby in &nodes[..2] {
+        standby.execute("SET GLOBAL read_only = ON").await?;
+    }
+    REPLICATION.apply(&proxies, &sandbox).await;
+    let workload = load(&sandbox, &proxies[0], DATABASE).await;
+    let sql = format!("ALTER TABLE {DATABASE}.orders FORCE");
+    let mut run =
+        Running::in_step(&config, &["apply", "--yes", "--method=rsu", "--accept=read-only-lifted", "-e", &sql]);
+    assert!(run.until("drained", 3));
+    nodes[2].execute("SET GLOBAL read_only = ON").await?;
+    run.let_go();
+    assert_eq!(run.end_with_reason().0, 0);
+    assert_eq!(nodes[0].value("SELECT @@read_only + 0").await?.as_deref(), Some("0"));
+    assert_eq!(failed(&workload, Duration::ZERO), []);
     Ok(())
 }
 

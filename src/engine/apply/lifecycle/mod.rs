@@ -101,7 +101,7 @@ async fn leave_servers_as_found(cx: &mut Context<'_>, goal: Goal, ending: &mut E
     if ending.outcome == Outcome::Done && goal != Goal::Back && !dead.is_empty() {
         ending.outcome = Outcome::Resumable;
         ending.text = format!(
-            "All statements have run. {} Start it again, and `schema resume` ends the run. If it is to stay stopped, \
+            "All statements have run. {} Once it runs again, `schema resume` ends the run. If it is to stay stopped, \
              `schema abort` ends the run, and keeps the schema.",
             dead.join(" ")
         );

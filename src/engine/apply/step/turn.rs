@@ -47,10 +47,7 @@ impl Turns {
     pub(crate) async fn save_balancer_state(&mut self, cx: &Context<'_>, node: usize) -> Result<(), Fault> {
         let name = cx.nodes.name(node);
         if let Entry::Vacant(entry) = self.out.entry(name.clone()) {
-            let captured = async {
-                cx.run.fleet.check_enough_serve_without(&name).await?;
-                cx.run.fleet.capture(&name, cx.plan.read_only_standby_of(&name)).await
-            };
+            let captured = cx.run.fleet.remember_with_standby(&name, cx.plan.read_only_standby_of(&name));
             let saved = captured.await.map_err(|error| {
                 let kind = match error.trouble {
                     Trouble::Unreachable | Trouble::Forbidden => FaultKind::Unobservable,
@@ -71,7 +68,10 @@ impl Turns {
         if stop.is_asked() {
             return Ok(Answer::Cancelled);
         }
-        if let Some(standby) = read_only_standby(&cx.nodes, cx.plan, node) {
+        // A writer that has got `read_only` since the plan has no writes to hand over.
+        if let Some(standby) = read_only_standby(&cx.nodes, cx.plan, node)
+            && !cx.nodes.provider(node).await?.has_read_only
+        {
             set_read_only(&mut cx.nodes, &cx.run.reporter, standby, "OFF").await?;
             // A balancer that goes by `read_only` learns of that at its monitor's next check. The drain reports one that does not.
             let mut wait = Wait::new("the load balancers to see the writable standby", MONITOR_WITHIN, stop.clone());
@@ -84,15 +84,16 @@ impl Turns {
     }
 
     /// Saves the balancer state of a standby that has taken over the writer's clients.
-    pub(crate) async fn save_standby_state(&mut self, cx: &Context<'_>, node: usize) -> Result<(), Fault> {
+    pub(crate) async fn save_standby_state(&mut self, cx: &mut Context<'_>, node: usize) -> Result<(), Fault> {
         let Some(writer) = &cx.plan.writer else { return Ok(()) };
         let traffic =
             cx.run.fleet.traffic_with_retries().await.map_err(|error| balancer_fault(&cx.run.reporter, error))?;
         let name = cx.nodes.name(node);
         // A standby gets `read_only` back while it is drained, because a write that meets it would fail.
-        let would_get_writes =
-            writer.read_only_standby.as_ref() == Some(&name) && cx.run.fleet.capture(&name, None).await.is_ok();
-        if would_get_writes || traffic.has_clients_of_writer(&name, &writer.node) {
+        if is_due_for_read_only(cx, node).await? {
+            let advice = format!("read_only is still OFF on {name}. It gets it back once it can be drained.");
+            self.save_balancer_state(cx, node).await.inspect_err(|_| cx.hint(advice))
+        } else if traffic.has_clients_of_writer(&name, &writer.node) {
             self.save_balancer_state(cx, node).await
         } else {
             Ok(())
@@ -112,8 +113,10 @@ impl Turns {
             cx.hint(format!("The clients of the writer {} go back to it from {name}.", writer.node));
             self.drain(cx, node, stop).await?;
         }
-        if writer.read_only_standby.as_ref() == Some(&name) {
+        if is_due_for_read_only(cx, node).await? {
             set_read_only(&mut cx.nodes, &cx.run.reporter, node, writer.standby_read_only()).await?;
+        } else if writer.read_only_standby.as_ref() == Some(&name) && !cx.nodes.provider(node).await?.has_read_only {
+            cx.hint(format!("read_only stays OFF on {name}, because all other nodes have it now."));
         }
         if is_drained { self.admit(cx, node).await } else { Ok(Answer::Done) }
     }
@@ -344,6 +347,24 @@ async fn wait_until_empty(
 fn read_only_standby(nodes: &Nodes, plan: &Plan, node: usize) -> Option<usize> {
     let standby = plan.read_only_standby_of(&nodes.name(node))?;
     plan.nodes.iter().position(|name| name == standby)
+}
+
+/// Whether `node` is the standby that has given up its `read_only`, and another node can take the writes again. After a failover
+/// none may.
+async fn is_due_for_read_only(cx: &mut Context<'_>, node: usize) -> Result<bool, ClusterError> {
+    let standby = cx.plan.writer.as_ref().and_then(|writer| writer.read_only_standby.as_ref());
+    if standby != Some(&cx.nodes.name(node)) || cx.nodes.provider(node).await?.has_read_only {
+        return Ok(false);
+    }
+    let mut verdict = Ok(false);
+    for other in (0..cx.nodes.len()).filter(|other| *other != node) {
+        match cx.nodes.provider(other).await {
+            Ok(now) if now.has_read_only => {}
+            Ok(_) => return Ok(true),
+            Err(error) => verdict = Err(error),
+        }
+    }
+    verdict
 }
 
 async fn set_read_only(
