@@ -90,10 +90,7 @@ impl Turns {
             cx.run.fleet.traffic_with_retries().await.map_err(|error| balancer_fault(&cx.run.reporter, error))?;
         let name = cx.nodes.name(node);
         // A standby gets `read_only` back while it is drained, because a write that meets it would fail.
-        if is_due_for_read_only(cx, node).await? {
-            let advice = format!("read_only is still OFF on {name}. It gets it back once it can be drained.");
-            self.save_balancer_state(cx, node).await.inspect_err(|_| cx.hint(advice))
-        } else if traffic.has_clients_of_writer(&name, &writer.node) {
+        if is_due_for_read_only(cx, node).await? || traffic.has_clients_of_writer(&name, &writer.node) {
             self.save_balancer_state(cx, node).await
         } else {
             Ok(())
