@@ -216,6 +216,25 @@ impl Fleet {
         Ok(users)
     }
 
+    /// The [`Balancer::co_writers`] of all balancers.
+    pub(crate) async fn co_writers(&self, node: &str) -> Result<Vec<String>, Error> {
+        let mut nodes = Vec::new();
+        for balancer in &self.balancers {
+            nodes.extend(balancer.co_writers(node).await?);
+        }
+        Ok(nodes)
+    }
+
+    /// The label of a balancer that [prefers](Balancer::prefers) `node`.
+    pub(crate) async fn balancer_preferring(&self, node: &str) -> Result<Option<&str>, Error> {
+        for balancer in &self.balancers {
+            if retry_while_unreachable(|| balancer.prefers(node)).await? {
+                return Ok(Some(balancer.label()));
+            }
+        }
+        Ok(None)
+    }
+
     /// Whether every balancer can be used: reachable, willing, and with all names known. Changes nothing.
     ///
     /// # Errors

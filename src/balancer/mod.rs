@@ -112,6 +112,16 @@ pub trait Balancer: Send + Sync {
         Box::pin(async { Ok(Vec::new()) })
     }
 
+    /// The other nodes that are known to get a share of the writes which go to `node`, whatever their `read_only`.
+    fn co_writers<'a>(&'a self, _node: &'a str) -> Pending<'a, Vec<String>> {
+        Box::pin(async { Ok(Vec::new()) })
+    }
+
+    /// Whether `node` gets all new sessions whenever it is in rotation, whatever its `read_only`.
+    fn prefers<'a>(&'a self, _node: &'a str) -> Pending<'a, bool> {
+        Box::pin(async { Ok(false) })
+    }
+
     /// The queries that it has seen and that hold one of these names, in lower case; `None` when it keeps none.
     fn queries<'a>(&'a self, _names: &'a [String]) -> Pending<'a, Option<Kept>> {
         Box::pin(async { Ok(None) })

@@ -86,16 +86,6 @@ impl View {
         self.node(node).is_some_and(|seen| seen.standing.is_usable())
     }
 
-    /// For each place in which `node` serves, the other nodes that are sure to get the same statements: those of a host group.
-    /// Other balancers have one place for each node, or may tell reads from writes within a place.
-    pub(crate) fn sharers_of<'a>(&'a self, node: &'a str) -> impl Iterator<Item = Vec<&'a str>> {
-        let serving = |view: &'a NodeView| view.places.iter().filter(|place| place.standing == Standing::Serving);
-        self.node(node).into_iter().flat_map(serving).map(move |own| {
-            let shares = |view: &&'a NodeView| view.node != node && serving(view).any(|place| place.name == own.name);
-            self.nodes.iter().filter(shares).filter(|_| self.kind == "proxysql").map(|view| &*view.node).collect()
-        })
-    }
-
     /// The nodes other than `node` that take new sessions now, or would as soon as `node` does not (backups).
     pub(crate) fn others_usable<'a>(&'a self, node: &'a str) -> impl Iterator<Item = &'a str> {
         self.nodes.iter().filter(move |view| view.node != node && view.standing.is_usable()).map(|view| &*view.node)

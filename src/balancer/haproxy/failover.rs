@@ -41,6 +41,16 @@ impl HaProxy {
         (ranking.len() > 1).then_some(ranking)
     }
 
+    /// Whether a backend has `node` as its only server that is no backup.
+    pub(super) async fn is_only_active_server(&self, node: &str) -> Result<bool, Error> {
+        let (_, _, servers) = self.current_servers().await?;
+        let is_own = |server: &Server| self.servers.get(node).is_some_and(|name| server.is_named(name));
+        Ok(self.backends.iter().any(|backend| {
+            let active = Vec::from_iter(servers.iter().filter(|server| server.backend == *backend && !server.backup));
+            matches!(active[..], [only] if is_own(only))
+        }))
+    }
+
     /// What a person must know of a backend with one writer whose standbys have sessions.
     pub(super) fn second_writers_warning(&self, backend: &str, servers: &[Server]) -> Option<String> {
         let ranking = self.failover_order(backend, servers)?;

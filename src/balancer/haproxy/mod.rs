@@ -481,6 +481,10 @@ impl Balancer for HaProxy {
         &self.label
     }
 
+    fn prefers<'a>(&'a self, node: &'a str) -> Pending<'a, bool> {
+        Box::pin(self.is_only_active_server(node))
+    }
+
     fn traffic(&self) -> Pending<'_, Option<Traffic>> {
         Box::pin(async { self.read_traffic().await.map(Some) })
     }

@@ -95,6 +95,12 @@ impl Admin {
         Ok(self.rows(sql).await?.into_iter().next().and_then(|row| row.into_values().next().flatten()))
     }
 
+    /// The host groups that a query of one column lists.
+    pub(super) async fn hostgroups(&mut self, sql: &str) -> Result<BTreeSet<u32>, Error> {
+        let values = self.rows(sql).await?.into_iter().flat_map(Record::into_values).flatten();
+        Ok(values.filter_map(|hostgroup| hostgroup.parse().ok()).collect())
+    }
+
     pub(super) async fn table_names(&mut self) -> Result<BTreeSet<String>, Error> {
         Ok(self.rows("SHOW TABLES").await?.into_iter().flat_map(Record::into_values).flatten().collect())
     }

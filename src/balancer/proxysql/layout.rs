@@ -438,6 +438,18 @@ impl Tables {
         Ok(Self { runtime, ..self.clone() })
     }
 
+    /// Whether `other` is sure to get some of the writes of `node`: they share a host group that was `written` to, or all of
+    /// that node's groups. In a group that a monitor lays out, `read_only` decides instead.
+    pub(super) fn shares_writes(&self, node: Server<'_>, other: Server<'_>, written: &BTreeSet<u32>) -> bool {
+        let groups = |server| {
+            BTreeSet::from_iter(self.runtime_rows_of(server).filter(|row| row.is_usable()).map(|row| row.hostgroup))
+        };
+        let own = groups(node);
+        let shared =
+            Vec::from_iter(groups(other).into_iter().filter(|it| own.contains(it) && !self.is_managed_by_monitor(*it)));
+        shared.iter().any(|hostgroup| shared.len() == own.len() || written.contains(hostgroup))
+    }
+
     /// Whether nothing of a drain is in force for `node`.
     pub(super) fn is_back(&self, found: &Tables, node: Server<'_>, given: &Given) -> bool {
         self.runtime_rows_of(node).all(|row| self.restored_row(row, &found.runtime, given) == *row)
@@ -672,6 +684,22 @@ mod tests {
             let image = galera(MEMORY, now).runtime_for_return(&galera(MEMORY, found), NODE3, &Given::new(), true);
             let others = now.split_once(" 10,3").unwrap().0;
             assert_eq!(sorted(image), sorted(rows(&format!("{others} 30,3,ONLINE,300,200"))));
+        }
+    }
+
+    #[test]
+    fn writes_are_shared_in_a_group_that_got_some_or_in_all_groups() {
+        let (own, as_writer, as_reader) = ("10,3,ONLINE,9,9 30,3,ONLINE,9,9", "10,2,ONLINE,1,1", "30,2,ONLINE,1,1");
+        for (other, written, expected) in [
+            (as_writer, &[10][..], true),
+            (as_writer, &[], false),
+            (as_reader, &[10], false),
+            ("10,2,ONLINE,1,1 30,2,ONLINE,1,1", &[], true),
+            ("10,2,ONLINE,0,1", &[10], false),
+        ] {
+            let (runtime, written) = (format!("{own} {other}"), written.iter().copied().collect());
+            assert_eq!(plain(&runtime, &runtime).shares_writes(NODE3, NODE2, &written), expected, "{other}");
+            assert!(!galera(&runtime, &runtime).shares_writes(NODE3, NODE2, &written), "{other}");
         }
     }
 

@@ -63,6 +63,10 @@ const MONITORED_HOSTGROUPS_QUERY: &str = "\
     UNION SELECT writer_hostgroup FROM runtime_mysql_aws_aurora_hostgroups WHERE active=1 \
     UNION SELECT reader_hostgroup FROM runtime_mysql_aws_aurora_hostgroups WHERE active=1";
 
+/// The host groups that have got writes. Only users and query rules together decide where a write goes.
+const WRITTEN_HOSTGROUPS_QUERY: &str = "SELECT DISTINCT hostgroup FROM stats_mysql_query_digest \
+    WHERE UPPER(SUBSTR(digest_text, 1, 7)) IN ('INSERT ', 'UPDATE ', 'DELETE ', 'REPLACE')";
+
 pub(super) struct ProxySql {
     login: AdminLogin,
     password: Arc<Password>,
@@ -146,8 +150,7 @@ impl ProxySql {
         let groups = admin.rows("SELECT * FROM runtime_mysql_galera_hostgroups").await?;
         let groups: Option<Vec<_>> = groups.iter().map(GaleraGroup::read).collect();
         let groups = groups.ok_or_else(|| self.unexpected_format("runtime_mysql_galera_hostgroups"))?;
-        let moved = admin.rows(MONITORED_HOSTGROUPS_QUERY).await?.into_iter().flat_map(Record::into_values).flatten();
-        let moved = moved.filter_map(|hostgroup| hostgroup.parse().ok()).collect();
+        let moved = admin.hostgroups(MONITORED_HOSTGROUPS_QUERY).await?;
         let pairs = admin.rows("SELECT * FROM runtime_mysql_replication_hostgroups").await?;
         let reader_of = pairs.iter().map(read_replication_group).collect::<Option<_>>();
         let reader_of = reader_of.ok_or_else(|| self.unexpected_format("runtime_mysql_replication_hostgroups"))?;
@@ -586,6 +589,19 @@ impl Balancer for ProxySql {
             let active = writers.pop().filter(|_| writers.is_empty());
             let failover = active.map(|active| Failover { active, ranking: Vec::new() });
             Ok(Some(Traffic { connections: Some(connections), failover, moves_sessions: true }))
+        })
+    }
+
+    fn co_writers<'a>(&'a self, node: &'a str) -> Pending<'a, Vec<String>> {
+        Box::pin(async move {
+            let mut admin = self.connect().await?;
+            let (tables, server) = (self.tables(&mut admin).await?, self.server(node)?);
+            let written = admin.hostgroups(WRITTEN_HOSTGROUPS_QUERY).await?;
+            admin.close().await;
+            let others = self.servers.iter().filter(|(other, (host, port))| {
+                *other != node && tables.shares_writes(server, (host, *port), &written)
+            });
+            Ok(others.map(|(other, _)| other.clone()).collect())
         })
     }
 

@@ -22,12 +22,25 @@ pub(super) struct Load {
 }
 
 impl Load {
-    /// What the table should hold, if it holds `now` since this was cut off. A row that somebody has edited since is theirs.
+    /// What the table should hold, if it holds `now` since this was cut off: the rows from after it, with what somebody has
+    /// edited since.
     fn finish(&self, now: &[ServerRow]) -> Vec<ServerRow> {
-        let is_ours = |row: &&ServerRow| {
-            [&self.before, &self.image].iter().any(|rows| row_with_same_key(rows, row) == row_with_same_key(now, row))
+        let has = |rows: &[ServerRow], row: &ServerRow| row_with_same_key(rows, row).is_some();
+        let with_edit = |row: &ServerRow| {
+            // Where the image lacks the row, an edit of its server has met the row that a monitor has made of it.
+            let is_stand_in =
+                |it: &&ServerRow| it.server() == row.server() && has(&self.image, it) && !has(&self.after, it);
+            match row_with_same_key(now, row) {
+                None if has(&self.before, row) && has(&self.image, row) => None,
+                own => Some(match own.or_else(|| now.iter().find(is_stand_in)) {
+                    Some(seen) if !self.before.contains(seen) => row_with_same_key(&self.image, seen)
+                        .map_or_else(|| seen.clone(), |was| row.with_change(was, seen)),
+                    _ => row.clone(),
+                }),
+            }
         };
-        now.iter().filter(|row| !is_ours(row)).chain(self.after.iter().filter(is_ours)).cloned().collect()
+        let is_new = |row: &&ServerRow| ![&self.before, &self.image, &self.after].iter().any(|rows| has(rows, row));
+        self.after.iter().filter_map(with_edit).chain(now.iter().filter(is_new).cloned()).collect()
     }
 }
 
@@ -110,7 +123,8 @@ mod tests {
             ("10,1,SHUNNED,0,0 10,2,ONLINE,9,9 30,2,ONLINE,9,9", after),
             (image, after),
             (after, after),
-            ("10,1,SHUNNED,0,0 30,2,ONLINE,5,9 30,3,ONLINE,1,1", &format!("{after} 30,2,ONLINE,5,9 30,3,ONLINE,1,1")),
+            ("10,1,SHUNNED,7,0 30,2,ONLINE,5,9 30,3,ONLINE,1,1", "10,1,ONLINE,7,0 10,2,ONLINE,5,9 30,3,ONLINE,1,1"),
+            ("30,2,ONLINE,9,9", "10,2,ONLINE,9,9"),
         ] {
             assert_eq!(BTreeSet::from_iter(load.finish(&rows(now))), BTreeSet::from_iter(rows(expected)), "{now}");
         }

@@ -76,7 +76,7 @@ impl ServerRow {
     }
 
     /// The row with what differs between `old` and `new`.
-    fn with_change(&self, old: &Self, new: &Self) -> Self {
+    pub(super) fn with_change(&self, old: &Self, new: &Self) -> Self {
         fn pick<T: PartialEq + Clone>(own: &T, old: &T, new: &T) -> T {
             if old == new { own.clone() } else { new.clone() }
         }

@@ -125,12 +125,8 @@ pub(super) async fn read_only_sharer(
             && seen_node(nodes, name).is_some_and(|it| it.is_on("read_only"))
     };
     nodes.iter().map(|it| &*it.node).find(rejects_writes)?;
-    let views = timeout(BALANCER_TIMEOUT, fleet(connector, settings)?.observe()).await.ok()?;
-    let views = views.into_iter().map(|(_, view)| view.ok()).collect::<Option<Vec<_>>>()?;
-    // Which of the writer's places gets the writes is unknown. One without such a node may be that place.
-    let places = views.iter().flat_map(|view| view.sharers_of(&writer.node));
-    let sharers = places.map(|sharers| sharers.into_iter().find(rejects_writes)).collect::<Option<Vec<_>>>()?;
-    let sharer = (*sharers.first()?).to_owned();
+    let sharers = timeout(BALANCER_TIMEOUT, fleet(connector, settings)?.co_writers(&writer.node)).await.ok()?.ok()?;
+    let sharer = sharers.into_iter().find(|name| rejects_writes(&name.as_str()))?;
     let saw = format!(
         "Node {sharer} shares a host group with the writer {}, so it would get writes during that node's turn. read_only is ON there.",
         writer.node

@@ -101,7 +101,7 @@ pub(crate) async fn keep_drained(run: &mut ActiveRun<'_>, saved: &mut FleetSaved
 /// Proof that a node is ready, Synced and in the primary component. Only such a node gets clients.
 #[derive(Clone, Copy)]
 pub(crate) struct Ready {
-    has_read_only: bool,
+    pub(crate) has_read_only: bool,
 }
 
 impl Ready {

@@ -8,6 +8,7 @@ use galera_schema::sandbox::{Sandbox, Shape};
 use super::clients::{Pool, agent};
 use super::{Outcome, config, events, schema, site};
 use crate::referee::snapshot::Snapshot;
+use crate::resume::Running;
 use crate::running::assert_all_home;
 use crate::support::{Test, until};
 
@@ -17,6 +18,7 @@ pub fn tests() -> Vec<Test> {
     vec![
         test!(Long, each_method_with_one_writer_a_pool_and_an_exporter),
         test!(Long, each_method_with_read_only_standbys),
+        test!(Full, a_writer_that_gets_read_only_in_its_turn_stays_out),
         test!(Long, each_method_with_lower_case_names),
         test!(Long, each_method_without_a_balancer_or_a_binlog),
     ]
@@ -161,6 +163,9 @@ async fn each_method_with_one_writer_a_pool_and_an_exporter() -> Outcome {
     ends_well(&sandbox).await
 }
 
+const READ_ONLY: &str =
+    "SELECT variable_value FROM information_schema.global_variables WHERE variable_name = 'read_only'";
+
 async fn each_method_with_read_only_standbys() -> Outcome {
     let sandbox = site(&[Shape::ReadOnlyStandbys]).await;
     tables(&sandbox).await?;
@@ -169,9 +174,28 @@ async fn each_method_with_read_only_standbys() -> Outcome {
     let got_rows = each_method(&sandbox, &Terms { accept: Some("read-only-lifted"), ..Terms::default() }).await;
     assert!(got_rows.iter().all(|node| node == "n1"), "{got_rows:?}");
     for (node, read_only) in sandbox.nodes().iter().zip(["OFF", "ON", "ON"]) {
-        let value = "SELECT variable_value FROM information_schema.global_variables WHERE variable_name = 'read_only'";
-        assert_eq!(node.value(value).await?.as_deref(), Some(read_only), "{}", node.name());
+        assert_eq!(node.value(READ_ONLY).await?.as_deref(), Some(read_only), "{}", node.name());
     }
+    ends_well(&sandbox).await
+}
+
+async fn a_writer_that_gets_read_only_in_its_turn_stays_out() -> Outcome {
+    let sandbox = site(&[Shape::ReadOnlyStandbys]).await;
+    tables(&sandbox).await?;
+    let (file, nodes) = (config(&sandbox, ""), sandbox.nodes());
+    let index = "CREATE INDEX total ON app.orders (total)";
+    let mut run =
+        Running::in_step(&file, &["apply", "--yes", "--method=rsu", "--accept=read-only-lifted", "-e", index]);
+    assert!(run.until("drained", 3));
+    nodes[0].execute("SET GLOBAL read_only = ON").await?;
+    run.let_go();
+    let (code, said) = run.end_with_reason();
+    assert!(code == 6 && said.contains("n1 was the writer, and has read_only now"), "{said}");
+    assert_eq!(nodes[1].value(READ_ONLY).await?.as_deref(), Some("OFF"));
+
+    nodes[0].execute("SET GLOBAL read_only = OFF").await?;
+    schema(&file, &["resume", "--yes"]).await.expect_code(0);
+    assert_eq!(nodes[1].value(READ_ONLY).await?.as_deref(), Some("ON"));
     ends_well(&sandbox).await
 }
 

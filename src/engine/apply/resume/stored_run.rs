@@ -87,7 +87,14 @@ impl StoredRun {
                 state.lose(place);
             }
             // If the writer is lost, its clients stay on the standby.
-            if self.plan.writer.take_if(|writer| writer.node == name).is_some() {
+            if let Some(writer) = self.plan.writer.take_if(|writer| writer.node == name) {
+                let has_moved = self.state.iter().flat_map(|state| &state.nodes).any(|node| node.stands_in);
+                if let Some(standby) = writer.read_only_standby.filter(|_| has_moved) {
+                    tracing::warn!(
+                        "Node {standby} has taken the writes of {name}, and does not get its read_only back. Before {name} \
+                         returns, run SET GLOBAL read_only = ON on the one that is not to be the writer."
+                    );
+                }
                 self.state.iter_mut().flat_map(|state| &mut state.nodes).for_each(|node| node.stands_in = false);
             }
             saved.extend(self.rotation.remove(&name));

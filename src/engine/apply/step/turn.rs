@@ -269,6 +269,9 @@ impl Turns {
         };
         drain::resync(&cx.run.connector, &saved).await;
         let ready = self.wait_until_ready(&mut cx.nodes, cx.plan, &cx.run, node).await.map_err(failed)?;
+        if ready.has_read_only {
+            refuse_demoted_writer(cx, &name).await?;
+        }
         drain::admit(&mut cx.run, &saved, ready).await.map_err(|error| balancer_fault(&cx.run.reporter, error))?;
         cx.timings.seconds.admit += drain::report_admitted(&cx.run, &name, started);
         self.returned.extend(self.out.remove_entry(&name));
@@ -338,6 +341,20 @@ async fn wait_until_empty(
         emptied = drain::wait_until_empty(&cx.run, saved, Some(session), aside, &cx.plan.policy) => emptied,
     };
     emptied.map(Some).map_err(|error| balancer_fault(&cx.run.reporter, error))
+}
+
+/// Refuses to give the writes back to a writer that has got `read_only` since the plan.
+async fn refuse_demoted_writer(cx: &Context<'_>, name: &str) -> Result<(), Fault> {
+    if cx.plan.writer.as_ref().is_none_or(|writer| writer.node != name) {
+        return Ok(());
+    }
+    match cx.run.fleet.balancer_preferring(name).await.map_err(|error| balancer_fault(&cx.run.reporter, error))? {
+        Some(balancer) => Err(failed(format!(
+            "Node {name} was the writer, and has read_only now. It stays out of rotation, because {balancer} would send it all \
+             writes. Switch read_only off there, or make it a backup in the balancer's configuration."
+        ))),
+        None => Ok(()),
+    }
 }
 
 /// The standby with `read_only` that takes the writes during this node's turn.
