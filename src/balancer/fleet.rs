@@ -61,6 +61,14 @@ pub struct FleetSaved {
     pub balancers: BTreeMap<String, SavedState>,
 }
 
+/// What a node does once it is back in a balancer that tells writers from readers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Role {
+    AsFound,
+    /// It gets no writes until the balancer's monitor finds it writable.
+    Reader,
+}
+
 impl FleetSaved {
     /// Whether a balancer only lets go of the node when it is desynced. Its drain then includes `wsrep_desync=ON`.
     pub fn drains_by_desync(&self) -> bool {
@@ -220,7 +228,7 @@ impl Fleet {
     pub(crate) async fn co_writers(&self, node: &str) -> Result<Vec<String>, Error> {
         let mut nodes = Vec::new();
         for balancer in &self.balancers {
-            nodes.extend(balancer.co_writers(node).await?);
+            nodes.extend(retry_while_unreachable(|| balancer.co_writers(node)).await?);
         }
         Ok(nodes)
     }
@@ -260,7 +268,7 @@ impl Fleet {
     pub(crate) async fn observe_with_retries(&self) -> Vec<(String, Result<View, Error>)> {
         let mut views = Vec::new();
         for balancer in &self.balancers {
-            views.push((balancer.label().to_owned(), retry_while_unreachable(|| balancer.observe()).await));
+            views.push((balancer.label().to_owned(), retry_while_unreachable(|| balancer.observe_settled()).await));
         }
         views
     }
@@ -321,7 +329,7 @@ impl Fleet {
     pub(crate) async fn balancers_not_routing_to(&self, node: &str) -> Result<Vec<String>, Error> {
         let mut out = Vec::new();
         for balancer in &self.balancers {
-            if !retry_while_unreachable(|| balancer.observe()).await?.serves(node) {
+            if !retry_while_unreachable(|| balancer.observe_settled()).await?.serves(node) {
                 out.push(balancer.label().to_owned());
             }
         }
@@ -338,10 +346,8 @@ impl Fleet {
 
     /// Like [`Fleet::remember`], where `standby` gives up its `read_only` before the drain.
     pub(crate) async fn remember_with_standby(&self, node: &str, standby: Option<&str>) -> Result<FleetSaved, Error> {
-        // The nodes are counted last, because the capture waits for one that a monitor has taken offline for a moment.
-        let saved = self.capture(node, standby).await;
         self.check_enough_serve_without(node).await?;
-        saved
+        self.capture(node, standby).await
     }
 
     /// Like [`Fleet::remember_with_standby`], without counting the nodes that go on serving.
@@ -424,15 +430,21 @@ impl Fleet {
     /// # Errors
     /// The balancer that failed; [`Error::left`] says what could not be put back.
     pub async fn drain(&self, saved: &FleetSaved) -> Result<(), Error> {
+        self.drain_as(saved, async { Role::AsFound }).await
+    }
+
+    /// Like [`Fleet::drain`]. Only if that fails, `role` is awaited, and the node is put back in it.
+    pub(crate) async fn drain_as(&self, saved: &FleetSaved, role: impl Future<Output = Role>) -> Result<(), Error> {
         for (at, balancer) in self.balancers.iter().enumerate() {
             let outcome = match self.state(balancer.as_ref(), saved) {
                 Ok(state) => retry_while_unreachable(|| balancer.drain(&saved.node, state)).await,
                 Err(error) => Err(error),
             };
             let Err(mut error) = outcome else { continue };
+            let role = role.await;
             // The one that failed is put back as well: it may have been changed in part.
             for balancer in self.balancers[..=at].iter().rev() {
-                if let Err(left) = self.put_back(balancer.as_ref(), saved, false).await {
+                if let Err(left) = self.put_back(balancer.as_ref(), saved, role).await {
                     error.left.push(failed_admit_note(saved, &left, &error.message));
                 }
             }
@@ -586,18 +598,18 @@ impl Fleet {
     /// # Errors
     /// The first failure, with everything that is left in [`Error::left`].
     pub async fn admit(&self, saved: &FleetSaved) -> Result<(), Error> {
-        self.admit_as(saved, false).await
+        self.admit_as(saved, Role::AsFound).await
     }
 
-    /// Like [`Fleet::admit`]. A node that `has_read_only` gets no writes from a balancer that goes by that.
-    pub(crate) async fn admit_as(&self, saved: &FleetSaved, has_read_only: bool) -> Result<(), Error> {
+    /// Like [`Fleet::admit`], in this `role`.
+    pub(crate) async fn admit_as(&self, saved: &FleetSaved, role: Role) -> Result<(), Error> {
         let mut first: Option<Error> = self.unconfigured_balancer(saved).map(|label| {
             let message =
                 format!("Node {} was drained there, and this configuration does not have the balancer.", saved.node);
             Error::new(Trouble::Settings, label, message).left(format!("{} may be drained in {label}", saved.node))
         });
         for balancer in &self.balancers {
-            if let Err(error) = self.put_back(balancer.as_ref(), saved, has_read_only).await {
+            if let Err(error) = self.put_back(balancer.as_ref(), saved, role).await {
                 match &mut first {
                     None if error.left.is_empty() => {
                         let left = failed_admit_note(saved, &error, &error.message);
@@ -639,9 +651,12 @@ impl Fleet {
         Ok(())
     }
 
-    async fn put_back(&self, balancer: &dyn Balancer, saved: &FleetSaved, has_read_only: bool) -> Result<(), Error> {
+    async fn put_back(&self, balancer: &dyn Balancer, saved: &FleetSaved, role: Role) -> Result<(), Error> {
         let state = self.state(balancer, saved)?;
-        let admit = if has_read_only { Balancer::admit_read_only } else { Balancer::admit };
+        let admit = match role {
+            Role::AsFound => Balancer::admit,
+            Role::Reader => Balancer::admit_read_only,
+        };
         retry_while_unreachable(|| admit(balancer, &saved.node, state)).await
     }
 

@@ -52,6 +52,7 @@ use crate::usage::Seen;
 pub use discover::find;
 pub use empty_node::{Clients, Emptied, Progress};
 pub use error::{Error, Trouble};
+pub(crate) use fleet::Role;
 pub use fleet::{Fleet, FleetSaved, Permit};
 pub(crate) use idle::by_user_and_host;
 pub use idle::{Client, Next, Proof, Rules};
@@ -101,6 +102,12 @@ pub trait Balancer: Send + Sync {
 
     /// The balancer's current state. Changes nothing.
     fn observe(&self) -> Pending<'_, View>;
+
+    /// Like [`Balancer::observe`], but waits some seconds for a healthy node that a monitor has taken offline for a moment. This
+    /// is the view by which a run decides whether to stop.
+    fn observe_settled(&self) -> Pending<'_, View> {
+        self.observe()
+    }
 
     /// Where the balancer's clients are; `None` when it cannot tell. Changes nothing.
     fn traffic(&self) -> Pending<'_, Option<Traffic>> {

@@ -248,17 +248,28 @@ async fn what_people_change_of_the_drained_node_stays() {
 #[tokio::test]
 async fn a_node_that_the_monitor_takes_offline_for_one_check_counts_as_serving() {
     let server = Server::start(MEMORY, group(1, 0));
-    let check_with = |ill: Vec<u16>| {
-        server.state().ill = ill;
+    let fleet = Fleet::open(&[settings(kind(&[server.port], "radmin"))], &nodes(), 2).unwrap();
+    let settled = fleet.remember("n1").await.unwrap();
+    let lag = |lagging: Vec<u16>| {
+        server.state().lagging = lagging;
         server.state().check();
     };
-    check_with(vec![46061]);
-    let fleet = Fleet::open(&[settings(kind(&[server.port], "radmin"))], &nodes(), 2).unwrap();
-    let recover = async {
+    let one_check = async || {
+        lag(vec![46061]);
         tokio::time::sleep(std::time::Duration::from_millis(300)).await;
-        check_with(Vec::new());
+        lag(Vec::new());
     };
-    tokio::join!(fleet.remember("n2"), recover).0.unwrap();
+    tokio::join!(one_check(), fleet.remember("n2")).1.unwrap();
+    assert_eq!(tokio::join!(one_check(), fleet.remember("n1")).1.unwrap(), settled);
+    assert!(tokio::join!(one_check(), fleet.serves("n1")).1.unwrap());
+    assert!(tokio::join!(one_check(), fleet.check()).1.unwrap()[0].serves("n1"));
+
+    // A node that is not Synced is not waited for.
+    server.state().ill = vec![46061];
+    server.state().check();
+    server.state().log.clear();
+    assert!(!fleet.serves("n1").await.unwrap());
+    assert_eq!(server.state().log.iter().filter(|sql| sql.contains("galera_log")).count(), 1);
 }
 
 #[tokio::test]

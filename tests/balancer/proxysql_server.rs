@@ -54,6 +54,8 @@ pub struct State {
     pub group: Option<Group>,
     /// Ports of nodes that are not Synced (or have wsrep_desync=ON).
     pub ill: Vec<u16>,
+    /// Ports of healthy nodes with `read_only` whose receive queue is not empty.
+    pub lagging: Vec<u16>,
     /// Sessions: user and the port of the node that they are attached to.
     pub sessions: Vec<(String, u16)>,
     pub uptime: u64,
@@ -185,7 +187,7 @@ impl State {
         };
         let mut writers = 0;
         for node in &nodes {
-            if self.ill.contains(&node[2].parse().unwrap()) {
+            if self.ill.iter().chain(&self.lagging).any(|port| port.to_string() == node[2]) {
                 add(node, "9999", "ONLINE");
                 continue;
             }
@@ -352,6 +354,13 @@ impl State {
             _ if sql.contains(" FROM runtime_mysql_servers") => servers(&self.runtime),
             _ if sql.contains(" FROM mysql_galera_hostgroups") => group(&self.memory_group),
             _ if sql.contains(" FROM runtime_mysql_galera_hostgroups") => group(&self.group),
+            _ if sql.contains(" FROM monitor.mysql_server_galera_log") => {
+                let state = if self.ill.iter().any(|port| sql.contains(&format!("port={port} "))) { "2" } else { "4" };
+                table(
+                    &["primary_partition", "wsrep_local_state", "wsrep_desync", "wsrep_reject_queries"],
+                    vec![["YES", state, "NO", "NO"].map(str::to_owned).into()],
+                )
+            }
             _ if sql.contains(" FROM stats_mysql_connection_pool") => self.pool(),
             _ if sql.contains("'ProxySQL_Uptime'") => one("Variable_Value", &self.uptime.to_string()),
             _ if sql.contains("'mysql-monitor_username'") => one("variable_value", "monitor"),

@@ -178,8 +178,8 @@ impl HaProxy {
                 return Err(self.error(
                     Trouble::Refused,
                     format!(
-                        "Somebody put {name} into maintenance after the drain, so it stays there. To end that: set \
-                         server {name} state ready."
+                        "Somebody put {name} into maintenance after the drain, so it stays there. Once it may have \
+                         clients again: set server {name} state ready."
                     ),
                 ));
             }

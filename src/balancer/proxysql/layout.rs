@@ -104,6 +104,13 @@ impl Tables {
             .collect()
     }
 
+    /// Whether the server stands in the offline group of a Galera group, and nobody has drained it.
+    pub(super) fn is_offline_by_monitor(&self, server: Server<'_>) -> bool {
+        let is_offline =
+            |row: &ServerRow| self.group(row.hostgroup).is_some_and(|group| group.offline == row.hostgroup);
+        self.runtime_rows_of(server).any(|row| is_offline(row) && !row.blocks_new_sessions())
+    }
+
     /// Whether a monitor decides which servers are in the host group.
     fn is_managed_by_monitor(&self, hostgroup: u32) -> bool {
         self.group(hostgroup).is_some() || self.moved.contains(&hostgroup)

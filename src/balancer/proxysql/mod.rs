@@ -3,11 +3,12 @@
 //! Its configuration has three floors: disk, memory (what an administrator edits) and runtime (what is in force). A LOAD
 //! publishes the whole memory table, so for that moment the table holds what is in force, and afterwards what its
 //! administrator left there. `layout.rs` decides what to write, `publish.rs` writes it, and `disk.rs` takes out a drain that
-//! somebody has saved.
+//! somebody has saved. `monitor.rs` waits for a healthy node that is offline for a moment.
 
 mod admin;
 mod disk;
 mod layout;
+mod monitor;
 mod publish;
 mod servers;
 
@@ -243,14 +244,13 @@ impl ProxySql {
         pool.ok_or_else(|| self.unexpected_format("stats_mysql_connection_pool"))
     }
 
-    async fn view(&self, admin: &mut Admin) -> Result<View, Error> {
-        let tables = self.tables(admin).await?;
+    async fn view(&self, admin: &mut Admin, tables: &Tables) -> Result<View, Error> {
         let pool = self.pool(admin).await?;
         let mut nodes = Vec::new();
         for (node, (host, port)) in &self.servers {
             let server = (host.as_str(), *port);
             let places =
-                tables.runtime_rows_of(server).map(|row| balancer_entry(&tables, row, &pool)).collect::<Vec<_>>();
+                tables.runtime_rows_of(server).map(|row| balancer_entry(tables, row, &pool)).collect::<Vec<_>>();
             if places.is_empty() {
                 let known: BTreeSet<String> =
                     tables.runtime.iter().map(|row| format!("{}:{}", row.host, row.port)).collect();
@@ -285,7 +285,7 @@ impl ProxySql {
             nodes,
             monitors,
             last: Vec::new(),
-            notes: self.describe_drains_on_disk(admin, &tables).await,
+            notes: self.describe_drains_on_disk(admin, tables).await,
         })
     }
 
@@ -299,7 +299,8 @@ impl ProxySql {
                 .error(Trouble::Settings, format!("{host}:{port} is not ProxySQL's admin port (it says `{comment}`)."))
                 .hint("The admin port is 6032 unless admin-mysql_ifaces says otherwise; 6033 is the clients' port."));
         }
-        let mut view = self.view(&mut admin).await?;
+        let tables = self.settled_tables(&mut admin, None).await?;
+        let mut view = self.view(&mut admin, &tables).await?;
         let peers = admin.rows("SELECT hostname FROM runtime_proxysql_servers").await?.len();
         if peers > 1 {
             view.notes.push(format!(
@@ -314,7 +315,7 @@ impl ProxySql {
     async fn capture_before_drain(&self, node: &str, standby: Option<&str>) -> Result<BeforeDrain, Error> {
         let (host, port) = self.server(node)?;
         let mut admin = self.connect().await?;
-        let tables = self.settled_tables(&mut admin, (host, port)).await?;
+        let tables = self.settled_tables(&mut admin, Some((host, port))).await?;
         let expected = match standby {
             Some(standby) => tables.with_writable_standby((host, port), self.server(standby)?),
             None => Ok(tables.clone()),
@@ -325,14 +326,6 @@ impl ProxySql {
         let disk = self.rows_on_disk(&mut admin, (host, port)).await;
         admin.close().await;
         Ok(BeforeDrain { host: host.to_owned(), port, tables, uptime, disk })
-    }
-
-    /// The tables before a drain of `server`. Under load the monitor takes a healthy node offline for one check, because
-    /// `max_transactions_behind` is 0 by default. So this waits for two checks, at their default interval of 5 s.
-    async fn settled_tables(&self, admin: &mut Admin, server: Server<'_>) -> Result<Tables, Error> {
-        let is_unsettled =
-            |tables: &Tables| tables.misplaced_server(server).is_some() && !self.is_drain_in_force(tables, server);
-        retry!(44, Backoff::Steady(250), self.tables(admin).await, Ok(tables) if is_unsettled(tables))
     }
 
     /// What a LOAD has to publish to drain the server, when nothing speaks against it.
@@ -356,7 +349,7 @@ impl ProxySql {
     async fn set_drain_by(&self, admin: &mut Admin, found: &BeforeDrain) -> Result<(), Error> {
         self.finish_cut_off_load(admin, found).await?;
         let server = found.server();
-        let tables = self.settled_tables(admin, server).await?;
+        let tables = self.settled_tables(admin, Some(server)).await?;
         if tables.runtime_rows_of(server).next().is_none() {
             let uptime = self.uptime(admin).await?;
             return Err(self.server_gone_error(found, uptime));
@@ -621,10 +614,15 @@ impl Balancer for ProxySql {
     fn observe(&self) -> Pending<'_, View> {
         Box::pin(async move {
             let mut admin = self.connect().await?;
-            let view = self.view(&mut admin).await?;
+            let tables = self.tables(&mut admin).await?;
+            let view = self.view(&mut admin, &tables).await?;
             admin.close().await;
             Ok(view)
         })
+    }
+
+    fn observe_settled(&self) -> Pending<'_, View> {
+        self.check()
     }
 
     fn queries<'a>(&'a self, names: &'a [String]) -> Pending<'a, Option<Kept>> {

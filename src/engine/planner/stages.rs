@@ -465,16 +465,13 @@ impl<'a> Planning<'a> {
         if !failed.is_empty() {
             return failed.into_iter().find(|finding| finding.check == BYPASS_CHECK).cloned();
         }
-        if let Some(finding) = Box::pin(writer::undrainable_node(self.connector, self.settings, plan)).await {
-            return Some(finding);
-        }
-        if let Some(finding) =
-            Box::pin(writer::read_only_sharer(self.connector, self.settings, plan, &self.cluster.nodes)).await
-        {
-            return Some(finding);
-        }
         let Choices { stage, carried, aside, .. } = self.choices;
-        let to_run = stage == Stage::BeforeRun && carried.is_none() && plan.refused().next().is_none();
+        let (is_before_run, nodes) = (stage == Stage::BeforeRun, &self.cluster.nodes);
+        let obstacle = writer::obstacle_in_balancers(self.connector, self.settings, plan, nodes, is_before_run);
+        if let Some(finding) = Box::pin(obstacle).await {
+            return Some(finding);
+        }
+        let to_run = is_before_run && carried.is_none() && plan.refused().next().is_none();
         Box::pin(writer::staying_clients(self.connector, self.settings, plan, to_run, aside)).await
     }
 

@@ -86,15 +86,29 @@ pub(super) async fn monitors(connector: &Connector, settings: &Settings) -> Vec<
 /// The check that each balancer would let each node go.
 pub(super) const DRAIN_CHECK: &str = "drain";
 
-/// The finding for the first node whose drain a balancer would refuse. The run reports a balancer that does not answer.
-pub(super) async fn undrainable_node(connector: &Connector, settings: &Settings, plan: &Plan) -> Option<Finding> {
-    /// A balancer may wait for its monitor to put a node back.
-    const TRIAL_TIMEOUT: Duration = Duration::from_secs(15);
+/// The finding for a drain that a balancer would refuse, or that would send writes to a node with `read_only`. A mere plan gives
+/// up on a slow balancer; one that is `to_run` must not. The run reports a balancer that does not answer at all.
+pub(super) async fn obstacle_in_balancers(
+    connector: &Connector,
+    settings: &Settings,
+    plan: &Plan,
+    nodes: &[NodeObservation],
+    to_run: bool,
+) -> Option<Finding> {
     let fleet = fleet(connector, settings)?;
-    timeout(BALANCER_TIMEOUT, fleet.monitors()).await.ok()?.ok()?;
+    if !to_run {
+        timeout(BALANCER_TIMEOUT, fleet.monitors()).await.ok()?.ok()?;
+    }
+    match undrainable_node(&fleet, plan).await {
+        None => read_only_sharer(&fleet, plan, nodes).await,
+        found => found,
+    }
+}
+
+/// The finding for the first node whose drain a balancer would refuse.
+async fn undrainable_node(fleet: &Fleet, plan: &Plan) -> Option<Finding> {
     for node in &plan.nodes {
-        let trial = fleet.capture(node, plan.read_only_standby_of(node));
-        let Err(error) = timeout(TRIAL_TIMEOUT, trial).await.ok()? else { continue };
+        let Err(error) = fleet.capture(node, plan.read_only_standby_of(node)).await else { continue };
         if error.trouble != Trouble::Refused {
             return None;
         }
@@ -113,19 +127,14 @@ pub(super) async fn undrainable_node(connector: &Connector, settings: &Settings,
 }
 
 /// The finding for a node with `read_only` that would get a share of the writer's clients, and does not give it up for that.
-pub(super) async fn read_only_sharer(
-    connector: &Connector,
-    settings: &Settings,
-    plan: &Plan,
-    nodes: &[NodeObservation],
-) -> Option<Finding> {
+async fn read_only_sharer(fleet: &Fleet, plan: &Plan, nodes: &[NodeObservation]) -> Option<Finding> {
     let writer = plan.writer.as_ref()?;
     let rejects_writes = |name: &&str| {
         writer.read_only_standby.as_deref() != Some(name)
             && seen_node(nodes, name).is_some_and(|it| it.is_on("read_only"))
     };
     nodes.iter().map(|it| &*it.node).find(rejects_writes)?;
-    let sharers = timeout(BALANCER_TIMEOUT, fleet(connector, settings)?.co_writers(&writer.node)).await.ok()?.ok()?;
+    let sharers = fleet.co_writers(&writer.node).await.ok()?;
     let sharer = sharers.into_iter().find(|name| rejects_writes(&name.as_str()))?;
     let saw = format!(
         "Node {sharer} shares a host group with the writer {}, so it would get writes during that node's turn. read_only is ON there.",

@@ -9,7 +9,7 @@ use super::node_state::{provider, set_desync};
 use super::process_list::{ProcessList, Unlisted};
 use super::signals::Stop;
 use super::wait::Wait;
-use crate::balancer::{Emptied, Error, Fleet, FleetSaved, Progress, Rules, Trouble, Watch};
+use crate::balancer::{Emptied, Error, Fleet, FleetSaved, Progress, Role, Rules, Trouble, Watch};
 use crate::cluster::{ClusterError, Connector, Members, Session};
 use crate::event::Event;
 use crate::failure::sentence;
@@ -24,7 +24,8 @@ const DEFAULT_READY_TIMEOUT: Duration = Duration::from_secs(15);
 pub(crate) async fn drain(run: &ActiveRun<'_>, saved: &FleetSaved) -> Result<(), Error> {
     run.connector.close_kept_sessions().await;
     run.writer.avoid_node(Some(&saved.node)).await;
-    run.fleet.drain(saved).await?;
+    let role = Box::pin(async { check_ready(&run.connector, &saved.node).await.map_or(Role::Reader, Ready::role) });
+    run.fleet.drain_as(saved, role).await?;
     run.reporter.report(Event::DrainStarted { node: saved.node.clone() });
     if saved.drains_by_desync() {
         let unset =
@@ -101,13 +102,33 @@ pub(crate) async fn keep_drained(run: &mut ActiveRun<'_>, saved: &mut FleetSaved
 /// Proof that a node is ready, Synced and in the primary component. Only such a node gets clients.
 #[derive(Clone, Copy)]
 pub(crate) struct Ready {
-    pub(crate) has_read_only: bool,
+    has_read_only: bool,
 }
 
 impl Ready {
     /// Puts the node back in every balancer, without waiting for their health checks.
     pub(crate) async fn put_back(self, fleet: &Fleet, saved: &FleetSaved) -> Result<(), Error> {
-        fleet.admit_as(saved, self.has_read_only).await
+        fleet.admit_as(saved, self.role()).await
+    }
+
+    /// For a node that may have been the writer: fails if it has `read_only`, and a balancer would send it the writes all the same.
+    pub(crate) async fn check_can_be_writer(self, fleet: &Fleet, node: &str) -> Result<(), Error> {
+        if self.has_read_only
+            && let Some(balancer) = fleet.balancer_preferring(node).await?
+        {
+            let text = format!(
+                "Node {node} has read_only now, and would get all sessions of a backend. It stays out of rotation, because their \
+                 writes would fail."
+            );
+            return Err(Error::new(Trouble::Refused, balancer, text).hint(format!(
+                "Switch read_only off on {node}, or make it a backup in the balancer's configuration."
+            )));
+        }
+        Ok(())
+    }
+
+    fn role(self) -> Role {
+        if self.has_read_only { Role::Reader } else { Role::AsFound }
     }
 }
 

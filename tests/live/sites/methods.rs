@@ -4,13 +4,16 @@ use std::time::Duration;
 
 use galera_schema::sandbox::workload::{Profile, Window, Workload, fill, prepare};
 use galera_schema::sandbox::{Sandbox, Shape};
+use nix::sys::signal::Signal;
 
 use super::clients::{Pool, agent};
 use super::{Outcome, config, events, schema, site};
+use crate::members::rig::nodes::start;
 use crate::referee::snapshot::Snapshot;
 use crate::resume::Running;
 use crate::running::assert_all_home;
-use crate::support::{Test, until};
+use crate::support::error_logs::Harm;
+use crate::support::{Test, incidents, until};
 
 const ROWS: u64 = 3_000;
 
@@ -19,6 +22,7 @@ pub fn tests() -> Vec<Test> {
         test!(Long, each_method_with_one_writer_a_pool_and_an_exporter),
         test!(Long, each_method_with_read_only_standbys),
         test!(Full, a_writer_that_gets_read_only_in_its_turn_stays_out),
+        test!(Long, a_lost_writer_that_returns_with_read_only_stays_out),
         test!(Long, each_method_with_lower_case_names),
         test!(Long, each_method_without_a_balancer_or_a_binlog),
     ]
@@ -190,12 +194,38 @@ async fn a_writer_that_gets_read_only_in_its_turn_stays_out() -> Outcome {
     nodes[0].execute("SET GLOBAL read_only = ON").await?;
     run.let_go();
     let (code, said) = run.end_with_reason();
-    assert!(code == 6 && said.contains("n1 was the writer, and has read_only now"), "{said}");
+    assert!(code == 6 && said.contains("n1 has read_only now"), "{said}");
     assert_eq!(nodes[1].value(READ_ONLY).await?.as_deref(), Some("OFF"));
 
     nodes[0].execute("SET GLOBAL read_only = OFF").await?;
     schema(&file, &["resume", "--yes"]).await.expect_code(0);
     assert_eq!(nodes[1].value(READ_ONLY).await?.as_deref(), Some("ON"));
+    ends_well(&sandbox).await
+}
+
+async fn a_lost_writer_that_returns_with_read_only_stays_out() -> Outcome {
+    let sandbox = site(&[Shape::ReadOnlyStandbys]).await;
+    tables(&sandbox).await?;
+    let (file, nodes) = (config(&sandbox, "min_serving = 1"), sandbox.nodes());
+    let index = "CREATE INDEX total ON app.orders (total)";
+    let mut run =
+        Running::in_step(&file, &["apply", "--yes", "--method=rsu", "--accept=read-only-lifted", "-e", index]);
+    assert!(run.until("drained", 3));
+    run.signal(Signal::SIGKILL);
+    run.end();
+    nodes[0].stop().await?;
+    let resumed = schema(&file, &["resume", "--yes", "--gone-node", "n1"]).await.expect_code(0);
+    super::says(&resumed, "n2 has taken the writes of n1, and does not get its read_only back");
+
+    incidents::plan(Harm::KeptOut);
+    super::add_options(&nodes[0], "read_only = ON");
+    start(&nodes[0]).await;
+    let admit = ["balancer", "check", "--yes", "--admit", "n1"];
+    super::says(&schema(&file, &admit).await.expect_code(3), "n1 has read_only now");
+    let stat = sandbox.haproxies()[0].ask("show stat").await?;
+    assert!(stat.lines().any(|line| line.contains(",n1,") && line.contains(",MAINT")), "{stat}");
+    schema(&file, &[&admit[..], &["--as-reader"]].concat()).await.expect_code(0);
+    nodes[0].execute("SET GLOBAL read_only = OFF").await?;
     ends_well(&sandbox).await
 }
 

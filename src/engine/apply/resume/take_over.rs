@@ -5,7 +5,7 @@ use serde_json::json;
 use super::lost_members::{self, LostMembers, Present};
 use super::stored_run::StoredRun;
 use super::{remaining, withheld};
-use crate::balancer::{Fleet, FleetSaved};
+use crate::balancer::{Fleet, FleetSaved, Role};
 use crate::cluster::Connector;
 use crate::cluster::journal::{Journal, RunRow};
 use crate::config::Settings;
@@ -273,7 +273,7 @@ async fn pick_up(
 }
 
 /// Journals that the run goes on with other nodes. A lost node that was drained is put back in the balancers, so that
-/// `KeptOut` finds and saves its own state there.
+/// `KeptOut` finds and saves its own state there. It must not take the writes from its heir meanwhile.
 async fn journal_nodes(
     writer: &mut JournalWriter,
     run: &RunRow,
@@ -282,7 +282,7 @@ async fn journal_nodes(
     lost: &[FleetSaved],
 ) -> Result<(), Failure> {
     for saved in lost {
-        fleet.admit(saved).await?;
+        fleet.admit_as(saved, Role::Reader).await?;
     }
     let mut kept = run.plan.clone();
     kept["nodes"] = json!(plan.nodes);

@@ -90,7 +90,9 @@ impl Turns {
             cx.run.fleet.traffic_with_retries().await.map_err(|error| balancer_fault(&cx.run.reporter, error))?;
         let name = cx.nodes.name(node);
         // A standby gets `read_only` back while it is drained, because a write that meets it would fail.
-        if is_due_for_read_only(cx, node).await? || traffic.has_clients_of_writer(&name, &writer.node) {
+        if standby_after_turn(cx, node).await? == Standby::GetsReadOnly
+            || traffic.has_clients_of_writer(&name, &writer.node)
+        {
             self.save_balancer_state(cx, node).await
         } else {
             Ok(())
@@ -110,10 +112,14 @@ impl Turns {
             cx.hint(format!("The clients of the writer {} go back to it from {name}.", writer.node));
             self.drain(cx, node, stop).await?;
         }
-        if is_due_for_read_only(cx, node).await? {
-            set_read_only(&mut cx.nodes, &cx.run.reporter, node, writer.standby_read_only()).await?;
-        } else if writer.read_only_standby.as_ref() == Some(&name) && !cx.nodes.provider(node).await?.has_read_only {
-            cx.hint(format!("read_only stays OFF on {name}, because all other nodes have it now."));
+        match standby_after_turn(cx, node).await? {
+            Standby::Unchanged => {}
+            Standby::GetsReadOnly => {
+                set_read_only(&mut cx.nodes, &cx.run.reporter, node, writer.standby_read_only()).await?
+            }
+            Standby::StaysWritable => {
+                cx.hint(format!("read_only stays OFF on {name}, because all other nodes have it now."))
+            }
         }
         if is_drained { self.admit(cx, node).await } else { Ok(Answer::Done) }
     }
@@ -268,10 +274,7 @@ impl Turns {
             };
         };
         drain::resync(&cx.run.connector, &saved).await;
-        let ready = self.wait_until_ready(&mut cx.nodes, cx.plan, &cx.run, node).await.map_err(failed)?;
-        if ready.has_read_only {
-            refuse_demoted_writer(cx, &name).await?;
-        }
+        let ready = self.wait_until_ready(&mut cx.nodes, cx.plan, &cx.run, node).await?;
         drain::admit(&mut cx.run, &saved, ready).await.map_err(|error| balancer_fault(&cx.run.reporter, error))?;
         cx.timings.seconds.admit += drain::report_admitted(&cx.run, &name, started);
         self.returned.extend(self.out.remove_entry(&name));
@@ -310,12 +313,14 @@ impl Turns {
         plan: &Plan,
         run: &ActiveRun<'_>,
         node: usize,
-    ) -> Result<Ready, String> {
-        let (connector, within) = (run.connector.clone(), plan.policy.drain_timeout.max(SELF_REJOIN_TIMEOUT * 2));
-        drain::wait_until_ready(&connector, &nodes.name(node), within, async || {
-            self.rejoin.watch_node(nodes, &run.reporter, node).await
-        })
-        .await
+    ) -> Result<Ready, Fault> {
+        let (name, within) = (nodes.name(node), plan.policy.drain_timeout.max(SELF_REJOIN_TIMEOUT * 2));
+        let rejoin = async || self.rejoin.watch_node(nodes, &run.reporter, node).await;
+        let ready = drain::wait_until_ready(&run.connector, &name, within, rejoin).await.map_err(failed)?;
+        if plan.writer.as_ref().is_some_and(|writer| writer.node == name) {
+            ready.check_can_be_writer(&run.fleet, &name).await.map_err(|error| failed(error.with_hints()))?;
+        }
+        Ok(ready)
     }
 }
 
@@ -343,38 +348,32 @@ async fn wait_until_empty(
     emptied.map(Some).map_err(|error| balancer_fault(&cx.run.reporter, error))
 }
 
-/// Refuses to give the writes back to a writer that has got `read_only` since the plan.
-async fn refuse_demoted_writer(cx: &Context<'_>, name: &str) -> Result<(), Fault> {
-    if cx.plan.writer.as_ref().is_none_or(|writer| writer.node != name) {
-        return Ok(());
-    }
-    match cx.run.fleet.balancer_preferring(name).await.map_err(|error| balancer_fault(&cx.run.reporter, error))? {
-        Some(balancer) => Err(failed(format!(
-            "Node {name} was the writer, and has read_only now. It stays out of rotation, because {balancer} would send it all \
-             writes. Switch read_only off there, or make it a backup in the balancer's configuration."
-        ))),
-        None => Ok(()),
-    }
-}
-
 /// The standby with `read_only` that takes the writes during this node's turn.
 fn read_only_standby(nodes: &Nodes, plan: &Plan, node: usize) -> Option<usize> {
     let standby = plan.read_only_standby_of(&nodes.name(node))?;
     plan.nodes.iter().position(|name| name == standby)
 }
 
-/// Whether `node` is the standby that has given up its `read_only`, and another node can take the writes again. After a failover
-/// none may.
-async fn is_due_for_read_only(cx: &mut Context<'_>, node: usize) -> Result<bool, ClusterError> {
+/// What becomes of a node's `read_only` after the writer's turn.
+#[derive(PartialEq, Eq)]
+enum Standby {
+    /// The run has not lifted it on this node, or it is back already.
+    Unchanged,
+    GetsReadOnly,
+    /// After a failover no other node can take the writes.
+    StaysWritable,
+}
+
+async fn standby_after_turn(cx: &mut Context<'_>, node: usize) -> Result<Standby, ClusterError> {
     let standby = cx.plan.writer.as_ref().and_then(|writer| writer.read_only_standby.as_ref());
     if standby != Some(&cx.nodes.name(node)) || cx.nodes.provider(node).await?.has_read_only {
-        return Ok(false);
+        return Ok(Standby::Unchanged);
     }
-    let mut verdict = Ok(false);
+    let mut verdict = Ok(Standby::StaysWritable);
     for other in (0..cx.nodes.len()).filter(|other| *other != node) {
         match cx.nodes.provider(other).await {
             Ok(now) if now.has_read_only => {}
-            Ok(_) => return Ok(true),
+            Ok(_) => return Ok(Standby::GetsReadOnly),
             Err(error) => verdict = Err(error),
         }
     }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::balancer::{Fleet, FleetSaved};
+use crate::balancer::{Fleet, FleetSaved, Trouble};
 use crate::cluster::journal::Journal;
 use crate::cluster::{Connector, Node};
 use crate::config::{Address, BalancerKind, BalancerSettings, Settings};
@@ -111,8 +111,9 @@ impl<'a> KeptOut<'a> {
             .collect())
     }
 
-    /// Puts a Synced node back as the balancers had it. Returns whether it was kept out.
-    pub(crate) async fn admit(&self, name: &str, gone_balancers: &[String]) -> Result<bool, Failure> {
+    /// Puts a Synced node back as the balancers had it. Returns whether it was kept out. Nothing says whether the node was the
+    /// writer before it left, so it counts as one unless the user says that it `is_reader`.
+    pub(crate) async fn admit(&self, name: &str, gone_balancers: &[String], is_reader: bool) -> Result<bool, Failure> {
         let (node, mut list) = (self.connector.node(name)?, self.read().await?);
         let Some(saved) = list.saved_state_of(node).cloned() else { return Ok(false) };
         let ready = wait_until_ready(self.connector, name, SYNCED_WITHIN, async || ())
@@ -122,6 +123,13 @@ impl<'a> KeptOut<'a> {
         fleet.give_up(gone_balancers, &[&saved])?;
         fleet.retain_saved_balancers(&saved);
         fleet.is_that_of(&saved)?;
+        if !is_reader {
+            let as_reader = format!("If that backend gets only reads, run `{} --as-reader`.", admit_command(name));
+            ready.check_can_be_writer(&fleet, &saved.node).await.map_err(|error| match error.trouble {
+                Trouble::Refused => error.hint(as_reader),
+                _ => error,
+            })?;
+        }
         ready.put_back(&fleet, &saved).await?;
         list.nodes.remove(&saved.node);
         self.write(&mut list).await?;
@@ -130,7 +138,7 @@ impl<'a> KeptOut<'a> {
 
     /// Admits a node that has returned, because a roll counts on it. Returns what to tell the user.
     pub(crate) async fn admit_to_run(&self, name: &str) -> Option<String> {
-        match Box::pin(self.admit(name, &[])).await {
+        match Box::pin(self.admit(name, &[], false)).await {
             Ok(was_out) => was_out.then(|| format!("{name} is back in the load balancers.")),
             Err(why) => Some(format!("{name} may still need `{}`. {}", admit_command(name), why.message)),
         }
