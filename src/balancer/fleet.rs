@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Balancer, Client, Error, Hazards, Kept, Pending, SavedState, Traffic, Trouble, View, Watch};
+use super::{Balancer, Client, Error, Hazards, Kept, Pending, Route, SavedState, Traffic, Trouble, View, Watch};
 
 /// How long a balancer that was asked to take a node back may need to see that it is healthy: a few health checks.
 const ADMIT_TIMEOUT: Duration = Duration::from_secs(60);
@@ -59,6 +59,9 @@ pub struct FleetSaved {
     pub node: String,
     /// By the label of the balancer.
     pub balancers: BTreeMap<String, SavedState>,
+    /// The node is known to have had `read_only`, so it may return with it. Formats up to 8 do not say.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub had_read_only: bool,
 }
 
 /// What a node does once it is back in a balancer that tells writers from readers.
@@ -233,14 +236,13 @@ impl Fleet {
         Ok(nodes)
     }
 
-    /// The label of a balancer that [prefers](Balancer::prefers) `node`.
-    pub(crate) async fn balancer_preferring(&self, node: &str) -> Result<Option<&str>, Error> {
+    /// The [`Balancer::routes`] of all balancers.
+    pub(crate) async fn routes(&self, node: &str) -> Result<Vec<Route>, Error> {
+        let mut routes = Vec::new();
         for balancer in &self.balancers {
-            if retry_while_unreachable(|| balancer.prefers(node)).await? {
-                return Ok(Some(balancer.label()));
-            }
+            routes.extend(retry_while_unreachable(|| balancer.routes(node)).await?);
         }
-        Ok(None)
+        Ok(routes)
     }
 
     /// Whether every balancer can be used: reachable, willing, and with all names known. Changes nothing.
@@ -357,7 +359,7 @@ impl Fleet {
             let state = retry_while_unreachable(|| balancer.remember_with_standby(node, standby)).await?;
             balancers.insert(balancer.label().to_owned(), state);
         }
-        Ok(FleetSaved { node: node.to_owned(), balancers })
+        Ok(FleetSaved { node: node.to_owned(), balancers, had_read_only: false })
     }
 
     /// Like [`Fleet::remember`], for a node that has left the cluster. Where it is still out, what was saved `earlier` stays.
@@ -379,7 +381,7 @@ impl Fleet {
             balancers.insert(balancer.label().to_owned(), state);
             is_needed = true;
         }
-        Ok(is_needed.then(|| FleetSaved { node: node.to_owned(), balancers }))
+        Ok(is_needed.then(|| FleetSaved { node: node.to_owned(), balancers, had_read_only: false }))
     }
 
     /// What is remembered of the node, with the balancers and places that have come into the configuration since: they

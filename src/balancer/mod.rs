@@ -57,7 +57,7 @@ pub use fleet::{Fleet, FleetSaved, Permit};
 pub(crate) use idle::by_user_and_host;
 pub use idle::{Client, Next, Proof, Rules};
 pub use kubernetes::{context_of, nodes_of};
-pub use view::{BalancerEntry, DownServer, NodeView, Standing, Traffic, View};
+pub use view::{BalancerEntry, DownServer, NodeView, Route, Standing, Traffic, View};
 
 /// The earlier name of [`BalancerEntry`].
 pub type Place = BalancerEntry;
@@ -124,9 +124,10 @@ pub trait Balancer: Send + Sync {
         Box::pin(async { Ok(Vec::new()) })
     }
 
-    /// Whether `node` gets all new sessions whenever it is in rotation, whatever its `read_only`.
-    fn prefers<'a>(&'a self, _node: &'a str) -> Pending<'a, bool> {
-        Box::pin(async { Ok(false) })
+    /// Where each backend sends new sessions with `node` in rotation, and without it. Empty if the balancer goes by `read_only`,
+    /// or cannot tell.
+    fn routes<'a>(&'a self, _node: &'a str) -> Pending<'a, Vec<Route>> {
+        Box::pin(async { Ok(Vec::new()) })
     }
 
     /// The queries that it has seen and that hold one of these names, in lower case; `None` when it keeps none.

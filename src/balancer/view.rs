@@ -47,6 +47,23 @@ impl Traffic {
     }
 }
 
+/// The nodes to which a backend sends new sessions, with one node in rotation and without it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Route {
+    /// The balancer, by its label in messages.
+    pub balancer: String,
+    pub backend: String,
+    pub with: Vec<String>,
+    pub without: Vec<String>,
+}
+
+impl Route {
+    /// Whether `node` gets all new sessions while it is in rotation.
+    pub(crate) fn prefers(&self, node: &str) -> bool {
+        self.with == [node]
+    }
+}
+
 /// Everything that one balancer says at one moment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct View {

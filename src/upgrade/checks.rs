@@ -441,6 +441,11 @@ fn balancer(subject: &Subject) -> Check {
     if !subject.around.balancer_trouble.is_empty() {
         return Check::fail("load-balancer", subject.around.balancer_trouble.join(" "));
     }
+    let undrainable = |node: &String| Some((node.clone(), subject.around.undrainable.get(node)?));
+    if let Some((node, why)) = subject.pending.iter().find_map(undrainable) {
+        let text = format!("The run would stop at {node}. {why} With `--only`, the other nodes can go first.");
+        return Check::fail("load-balancer", text);
+    }
     if !subject.around.has_balancer {
         return Check::fail(
             code,

@@ -23,6 +23,8 @@ pub(crate) struct Surroundings {
     pub out_of_service: BTreeMap<String, Vec<String>>,
     /// Nodes that a balancer cannot let go of now, and whose turn comes last.
     pub last: Vec<String>,
+    /// By node: why its drain would be refused.
+    pub undrainable: BTreeMap<String, String>,
     /// By node: the variables that a file or the command line sets, in lower case. A node is missing where that could not be
     /// read.
     pub configured: BTreeMap<String, BTreeSet<String>>,
@@ -129,6 +131,7 @@ impl Default for Surroundings {
             open_run: Err("not checked".to_owned()),
             has_balancer: false,
             balancer_trouble: Vec::new(),
+            undrainable: BTreeMap::new(),
             out_of_service: BTreeMap::new(),
             last: Vec::new(),
             configured: BTreeMap::new(),

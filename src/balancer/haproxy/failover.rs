@@ -2,7 +2,7 @@
 
 use super::tables::Server;
 use super::{HaProxy, standing};
-use crate::balancer::{Error, Traffic};
+use crate::balancer::{Error, Route, Traffic};
 use crate::plan::Failover;
 
 impl HaProxy {
@@ -35,20 +35,41 @@ impl HaProxy {
         }
         let mut usable: Vec<&Server> = of_backend().filter(|server| standing(server).is_usable()).collect();
         usable.sort_by_key(|server| server.backup);
-        let node =
-            |server: &Server| self.servers.iter().find(|(_, name)| server.is_named(name)).map(|(node, _)| node.clone());
-        let ranking: Vec<_> = usable.into_iter().filter_map(|server| Some((node(server)?, server.sessions))).collect();
+        let rank = |server: &Server| Some((self.node_of(server)?.clone(), server.sessions));
+        let ranking = Vec::from_iter(usable.into_iter().filter_map(rank));
         (ranking.len() > 1).then_some(ranking)
     }
 
-    /// Whether a backend has `node` as its only server that is no backup.
-    pub(super) async fn is_only_active_server(&self, node: &str) -> Result<bool, Error> {
+    pub(super) async fn read_routes(&self, node: &str) -> Result<Vec<Route>, Error> {
         let (_, _, servers) = self.current_servers().await?;
-        let is_own = |server: &Server| self.servers.get(node).is_some_and(|name| server.is_named(name));
-        Ok(self.backends.iter().any(|backend| {
-            let active = Vec::from_iter(servers.iter().filter(|server| server.backend == *backend && !server.backup));
-            matches!(active[..], [only] if is_own(only))
-        }))
+        let recipients = |backend: &String, has_node: bool| {
+            let is_in = |server: &&Server| match self.node_of(server) {
+                Some(name) if name == node => has_node,
+                _ => standing(server).is_usable(),
+            };
+            let (mut backups, active): (Vec<&Server>, _) = servers
+                .iter()
+                .filter(|server| server.backend == *backend)
+                .filter(is_in)
+                .partition(|server| server.backup);
+            backups.truncate(1);
+            let chosen = if active.is_empty() { backups } else { active };
+            chosen
+                .into_iter()
+                .map(|server| self.node_of(server).cloned().unwrap_or_else(|| server.full_name()))
+                .collect()
+        };
+        let route = |backend: &String| Route {
+            balancer: self.label.clone(),
+            backend: backend.clone(),
+            with: recipients(backend, true),
+            without: recipients(backend, false),
+        };
+        Ok(self.backends.iter().map(route).collect())
+    }
+
+    fn node_of(&self, server: &Server) -> Option<&String> {
+        self.servers.iter().find(|(_, name)| server.is_named(name)).map(|(node, _)| node)
     }
 
     /// What a person must know of a backend with one writer whose standbys have sessions.

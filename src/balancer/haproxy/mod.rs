@@ -27,7 +27,8 @@ use socket::Socket;
 use tables::{Server, admin};
 
 use super::{
-    Balancer, BalancerEntry, DownServer, Error, NodeView, Pending, SavedState, Standing, Traffic, Trouble, View, Watch,
+    Balancer, BalancerEntry, DownServer, Error, NodeView, Pending, Route, SavedState, Standing, Traffic, Trouble, View,
+    Watch,
 };
 use crate::config::Address;
 
@@ -481,8 +482,8 @@ impl Balancer for HaProxy {
         &self.label
     }
 
-    fn prefers<'a>(&'a self, node: &'a str) -> Pending<'a, bool> {
-        Box::pin(self.is_only_active_server(node))
+    fn routes<'a>(&'a self, node: &'a str) -> Pending<'a, Vec<Route>> {
+        Box::pin(self.read_routes(node))
     }
 
     fn traffic(&self) -> Pending<'_, Option<Traffic>> {

@@ -128,10 +128,10 @@ impl Tables {
         self.live_rows().map(|row| if found_out(&row) { row.with_status("ONLINE") } else { row.clone() }).collect()
     }
 
-    /// A server that stands in one Galera group with `node` and is not where a healthy one belongs.
-    pub(super) fn misplaced_server(&self, node: Server<'_>) -> Option<String> {
+    /// One of the `members` that stands in one Galera group with `node` and is not where a healthy one belongs.
+    pub(super) fn misplaced_server(&self, node: Server<'_>, members: &[Server<'_>]) -> Option<String> {
         let groups: Vec<&GaleraGroup> = self.groups_of(node).collect();
-        self.live_rows().filter(|row| row.server() != node).find_map(|row| {
+        self.live_rows().filter(|row| row.server() != node && members.contains(&row.server())).find_map(|row| {
             let group = groups.iter().find(|group| group.has(row.hostgroup))?;
             let waits_as_backup = || {
                 self.runtime_rows_of(row.server())
@@ -186,6 +186,11 @@ impl Tables {
         self.with_drain_marks(self.memory_without_leftovers(found, node), node, ours)
     }
 
+    /// Whether a row of a LOAD would take sessions. One of a shunned server is ONLINE there only until ProxySQL finds it down again.
+    fn would_serve(&self, row: &ServerRow) -> bool {
+        row.is_usable() && self.runtime_rows_of(row.server()).any(|now| self.standing(now).is_usable())
+    }
+
     /// Where the node takes sessions now, another must take them afterwards.
     fn check_another_serves(&self, node: Server<'_>, image: &[ServerRow]) -> Result<(), String> {
         for row in self.runtime_rows_of(node).filter(|row| row.is_usable()) {
@@ -193,8 +198,9 @@ impl Tables {
             if group.is_some_and(|group| row.hostgroup == group.backup || row.hostgroup == group.offline) {
                 continue;
             }
-            let takes =
-                |other: &ServerRow| other.hostgroup == row.hostgroup && other.server() != node && other.is_usable();
+            let takes = |other: &ServerRow| {
+                other.hostgroup == row.hostgroup && other.server() != node && self.would_serve(other)
+            };
             let left = if group.is_some() { image.iter().any(takes) } else { self.runtime.iter().any(takes) };
             if !left {
                 return Err(format!(
@@ -206,8 +212,11 @@ impl Tables {
         // And at its next check the monitor must still find a backup that reads.
         for group in self.groups_of(node).filter(|group| group.backups_read) {
             let usable = |hostgroup: u32| image.iter().any(|row| row.hostgroup == hostgroup && row.is_usable());
-            let able: BTreeSet<Server<'_>> =
-                image.iter().filter(|row| group.has(row.hostgroup) && row.is_usable()).map(ServerRow::server).collect();
+            let able: BTreeSet<Server<'_>> = image
+                .iter()
+                .filter(|row| group.has(row.hostgroup) && self.would_serve(row))
+                .map(ServerRow::server)
+                .collect();
             if usable(group.reader) && able.len() <= group.max_writers {
                 return Err(format!(
                     "Without {}:{} there would be no reader in host group {} (writer_is_also_reader=2, max_writers={}); it is not \
@@ -487,12 +496,12 @@ fn promote_backup_writer(
 ) -> Result<(), String> {
     let writes = |row: &ServerRow| row.hostgroup == group.writer && row.status == "ONLINE";
     let Some(writer) = tables.runtime_rows_of(node).find(|row| writes(row)) else { return Ok(()) };
-    if image.iter().any(|row| writes(row) && row.server() != node && row.is_usable()) {
+    if image.iter().any(|row| writes(row) && row.server() != node && tables.would_serve(row)) {
         return Ok(());
     }
     let heir = image
         .iter()
-        .filter(|row| row.hostgroup == group.backup && row.server() != node && row.is_usable())
+        .filter(|row| row.hostgroup == group.backup && row.server() != node && tables.would_serve(row))
         .max_by_key(|row| row.rank())
         .cloned()
         .ok_or_else(|| {
@@ -553,6 +562,19 @@ mod tests {
     }
 
     #[test]
+    fn a_server_that_is_gone_blocks_no_drain_and_takes_no_sessions() {
+        let one_dead_reader = galera(MEMORY, "10,3,ONLINE,300,200 30,1,SHUNNED,100,200 30,2,ONLINE,200,200");
+        assert_eq!(one_dead_reader.misplaced_server(NODE2, &[NODE2, NODE3]), None);
+        assert!(
+            one_dead_reader.runtime_for_drain(NODE2, |_| true).unwrap_err().contains("last server of host group 30")
+        );
+
+        let backups = "10,3,ONLINE,300,200 20,1,ONLINE,100,200 20,2,SHUNNED,200,200";
+        let drained = galera(MEMORY, backups).runtime_for_drain(NODE3, |_| true).unwrap();
+        assert!(drained.contains(&rows("10,1,ONLINE,100,200")[0]), "{drained:?}");
+    }
+
+    #[test]
     fn the_sole_writer_hands_over_in_the_same_load() {
         // Measured: stable against three checks of the monitor, no failed statement (f7).
         let drained = galera(MEMORY, ONE_WRITER).runtime_for_drain(NODE3, |_| true).unwrap();
@@ -603,7 +625,11 @@ mod tests {
             ("10,1,ONLINE,1,1 9999,2,ONLINE,1,1 10,3,ONLINE,1,1", Some("127.0.0.1:46062 is ONLINE in host group 9999")),
             ("10,1,ONLINE,1,1 10,2,ONLINE,1,1 9999,3,ONLINE,1,1", None),
         ] {
-            assert_eq!(galera(MEMORY, runtime).misplaced_server(NODE3).as_deref(), expected, "{runtime}");
+            assert_eq!(
+                galera(MEMORY, runtime).misplaced_server(NODE3, &[("127.0.0.1", 46061), NODE2, NODE3]).as_deref(),
+                expected,
+                "{runtime}"
+            );
         }
     }
 

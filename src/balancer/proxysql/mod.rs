@@ -133,6 +133,11 @@ impl ProxySql {
             .ok_or_else(|| self.error(Trouble::Settings, format!("The configuration has no node {node}.")))
     }
 
+    /// The servers of the nodes, without those that a run has given up.
+    fn members(&self) -> Vec<Server<'_>> {
+        self.servers.values().map(|(host, port)| (host.as_str(), *port)).collect()
+    }
+
     fn before_drain<'a>(&self, saved: &'a SavedState) -> Result<&'a BeforeDrain, Error> {
         match saved {
             SavedState::Proxysql(found) => Ok(found),
@@ -275,8 +280,7 @@ impl ProxySql {
         let monitor =
             "SELECT variable_value FROM runtime_global_variables WHERE variable_name='mysql-monitor_username'";
         let monitors = admin.value(monitor).await?.into_iter().collect();
-        let others = tables
-            .other_servers_down(&Vec::from_iter(self.servers.values().map(|(host, port)| (host.as_str(), *port))));
+        let others = tables.other_servers_down(&self.members());
         let down = others.iter().map(|(host, port)| DownServer { name: format!("{host}:{port}"), is_unused: false });
         Ok(View {
             down: down.collect(),
@@ -336,7 +340,7 @@ impl ProxySql {
         server: Server<'_>,
     ) -> Result<Vec<ServerRow>, Error> {
         self.refuse_unloaded_edits(admin).await?;
-        if let Some(astray) = tables.misplaced_server(server) {
+        if let Some(astray) = tables.misplaced_server(server, &self.members()) {
             return Err(self
                 .error(Trouble::Refused, format!("ProxySQL's Galera group is not in order: {astray}."))
                 .hint("Wait until every other node is healthy and where its group's monitor puts it."));

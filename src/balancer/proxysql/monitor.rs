@@ -38,14 +38,14 @@ impl ProxySql {
         let tables = self.tables(admin).await?;
         let is_settled = match to_drain {
             Some(server) if self.is_drain_in_force(&tables, server) => true,
-            Some(server) if tables.misplaced_server(server).is_some() => false,
+            Some(server) if tables.misplaced_server(server, &self.members()).is_some() => false,
             _ => !self.has_healthy_node_offline(admin, &tables).await?,
         };
         Ok((tables, is_settled))
     }
 
     async fn has_healthy_node_offline(&self, admin: &mut Admin, tables: &Tables) -> Result<bool, Error> {
-        for (host, port) in self.servers.values().filter(|(host, port)| tables.is_offline_by_monitor((host, *port))) {
+        for (host, port) in self.members().into_iter().filter(|server| tables.is_offline_by_monitor(*server)) {
             let last_check = format!(
                 "SELECT * FROM monitor.mysql_server_galera_log WHERE hostname={} AND port={port} ORDER BY time_start_us DESC \
                  LIMIT 1",

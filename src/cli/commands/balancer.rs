@@ -47,9 +47,6 @@ struct Check {
     /// Only put this node back, which `--gone-node` has taken out. It must be Synced, and gets its earlier state.
     #[arg(long, value_name = "NAME", conflicts_with_all = ["node", "format"])]
     admit: Option<String>,
-    /// With --admit: the node has read_only, and the HAProxy backend that prefers it gets only reads.
-    #[arg(long, requires = "admit")]
-    as_reader: bool,
     #[command(flatten)]
     gone: Gone,
     #[command(flatten)]
@@ -94,11 +91,7 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     }
 }
 
-fn run_admit(
-    node: &str,
-    Check { gone, consent, login, as_reader, .. }: &Check,
-    global: &Global,
-) -> Result<ExitCode, Failure> {
+fn run_admit(node: &str, Check { gone, consent, login, .. }: &Check, global: &Global) -> Result<ExitCode, Failure> {
     let settings = global.settings_to_change("schema balancer check", "schema status", &login.clone().into())?;
     block_on(async {
         let connector = Connector::open(&settings).await?;
@@ -119,7 +112,7 @@ fn run_admit(
             let text = format!("Run {} is working on {node}. Nothing was changed.", run.run);
             return Err(Failure::refused(text).next("schema status"));
         }
-        Box::pin(kept_out.admit(node, &gone.balancers, *as_reader)).await?;
+        Box::pin(kept_out.admit(node, &gone.balancers)).await?;
         output::print_folded(&format!("{node} is back in the load balancers, as it was before."))?;
         Ok(ExitCode::Done)
     })

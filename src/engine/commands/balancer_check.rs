@@ -103,9 +103,7 @@ pub(crate) async fn test_drain(
     let nodes: Vec<String> = connector.nodes().iter().map(|node| node.name.clone()).collect();
     let node = match node {
         Some(name) => connector.node(name)?.name.clone(),
-        None => {
-            fleet.order(&nodes).await?.into_iter().next().ok_or_else(|| Failure::usage("The cluster has no nodes."))?
-        }
+        None => first_drainable(&connector, settings, fleet.order(&nodes).await?).await?,
     };
     agree(&node, &connector.cluster_name().await)?;
     let mut signals = Signals::listen()?;
@@ -148,13 +146,23 @@ pub(crate) async fn test_drain(
     seen
 }
 
+/// The first node in the balancers' order that can be drained. If none can, the rehearsal of the first one says why.
+async fn first_drainable(connector: &Connector, settings: &Settings, order: Vec<String>) -> Result<String, Failure> {
+    for node in &order {
+        if drain::refusal(connector, settings, node).await.is_none() {
+            return Ok(node.clone());
+        }
+    }
+    order.into_iter().next().ok_or_else(|| Failure::usage("The cluster has no nodes."))
+}
+
 async fn drain_and_readmit(
     run: &mut ActiveRun<'_>,
     policy: &Policy,
     mut seen: DrainTest,
     signals: &mut Signals,
 ) -> Result<DrainTest, Failure> {
-    let mut saved = run.fleet.remember(&seen.node).await?;
+    let mut saved = drain::remember(run, &seen.node, None).await?;
     journal_balancer_state(run, &saved).await?;
     let lost = run.writer.lost();
     let drained = tokio::select! {
@@ -233,7 +241,7 @@ async fn put_back_what_another_left(
         })?;
         fleet.give_up(gone, &[&saved])?;
         fleet.is_that_of(&saved)?;
-        drain::resync_and_wait_ready(connector, &saved).await?.put_back(fleet, &saved).await?;
+        drain::resync_and_wait_ready(connector, &saved).await?.put_back(connector, fleet, &saved).await?;
         let text = format!("{} was left drained by an interrupted test. It is back in rotation as before.", saved.node);
         report_without_run(Event::Hint { node: None, text }, sink);
     }

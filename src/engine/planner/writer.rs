@@ -16,7 +16,7 @@ use crate::engine::runtime::wait::Wait;
 use crate::join::join_all;
 use crate::plan::check::{Finding, Verdict};
 use crate::plan::facts::{NodeObservation, seen_node};
-use crate::plan::{AfterDrainTimeout, Method, NO_BALANCER, Override, Plan, Writer, roll_order};
+use crate::plan::{AfterDrainTimeout, Failover, Method, NO_BALANCER, Override, Plan, Writer, roll_order};
 
 /// The timeout for the balancers. It can be short: only a roll needs them, and it asks again.
 const BALANCER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -43,8 +43,26 @@ pub(crate) async fn find_writer(
     settings: &Settings,
     nodes: &[NodeObservation],
 ) -> Option<Writer> {
-    let traffic = traffic(fleet(connector, settings).as_ref()).await;
-    roll_order::writer(nodes, traffic.failover.as_ref(), !traffic.moves_sessions)
+    let fleet = fleet(connector, settings);
+    let Traffic { mut failover, moves_sessions, .. } = traffic(fleet.as_ref()).await;
+    let is_read_only = |name: &str| seen_node(nodes, name).is_some_and(|it| it.is_on("read_only"));
+    // A backend that prefers a node with `read_only` is one for reads, and says nothing about the writer's standby.
+    if let Some(fleet) = fleet.filter(|_| failover.as_ref().is_some_and(|it| is_read_only(&it.active))) {
+        let writable = nodes.iter().map(|it| &*it.node).filter(|name| !is_read_only(name));
+        failover = failover_of_one_of(&fleet, writable).await.or(failover);
+    }
+    roll_order::writer(nodes, failover.as_ref(), !moves_sessions)
+}
+
+/// The first of these nodes that a backend prefers, and the node to which that backend falls back.
+async fn failover_of_one_of(fleet: &Fleet, nodes: impl Iterator<Item = &str>) -> Option<Failover> {
+    for node in nodes {
+        if let Some(route) = fleet.routes(node).await.ok()?.into_iter().find(|route| route.prefers(node)) {
+            let ranking = route.with.into_iter().chain(route.without).map(|name| (name, 0)).collect();
+            return Some(Failover { active: node.to_owned(), ranking });
+        }
+    }
+    None
 }
 
 /// Sets the plan's writer (the node that takes the clients' writes), and the order in which a roll changes the nodes.

@@ -5,12 +5,15 @@
 use std::time::{Duration, Instant};
 
 use super::active_run::ActiveRun;
+use super::away;
 use super::node_state::{provider, set_desync};
 use super::process_list::{ProcessList, Unlisted};
+use super::read_only;
 use super::signals::Stop;
 use super::wait::Wait;
 use crate::balancer::{Emptied, Error, Fleet, FleetSaved, Progress, Role, Rules, Trouble, Watch};
 use crate::cluster::{ClusterError, Connector, Members, Session};
+use crate::config::Settings;
 use crate::event::Event;
 use crate::failure::sentence;
 use crate::plan::Policy;
@@ -20,8 +23,32 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// How long a returning node may take to become ready, if the policy sets no limit.
 const DEFAULT_READY_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Stops the balancers from sending new sessions to a node. Not cancel-safe: a balancer's state would be unknown.
+/// What has to be put back after a drain of `node`. `standby` gives up its `read_only` before that drain. Changes nothing.
+pub(crate) async fn remember(run: &ActiveRun<'_>, node: &str, standby: Option<&str>) -> Result<FleetSaved, Error> {
+    let saved = run.fleet.remember_with_standby(node, standby).await?;
+    Ok(FleetSaved { had_read_only: read_only::has_read_only(&run.connector, node).await == Some(true), ..saved })
+}
+
+/// Why a drain of `node` would be refused now. Changes nothing.
+pub(crate) async fn refusal(connector: &Connector, settings: &Settings, node: &str) -> Option<Error> {
+    // The trial has a fleet of its own, because a balancer takes a capture for the beginning of a drain.
+    let fleet = away::fleet(&settings.balancers, connector, settings.policy.min_serving).ok()?;
+    let refusal = match fleet.capture(node, None).await {
+        Ok(_) => read_only::check_drain(connector, &fleet, node).await.err(),
+        Err(error) => Some(error),
+    };
+    refusal.filter(|error| error.trouble == Trouble::Refused)
+}
+
+/// Stops the balancers from sending new sessions to a node, unless its writes would fail elsewhere. Not cancel-safe: a balancer's
+/// state would be unknown.
 pub(crate) async fn drain(run: &ActiveRun<'_>, saved: &FleetSaved) -> Result<(), Error> {
+    Box::pin(read_only::check_drain(&run.connector, &run.fleet, &saved.node)).await?;
+    drain_regardless(run, saved).await
+}
+
+/// Like [`drain`], for a node that must get no more clients, whatever becomes of their writes.
+pub(crate) async fn drain_regardless(run: &ActiveRun<'_>, saved: &FleetSaved) -> Result<(), Error> {
     run.connector.close_kept_sessions().await;
     run.writer.avoid_node(Some(&saved.node)).await;
     let role = Box::pin(async { check_ready(&run.connector, &saved.node).await.map_or(Role::Reader, Ready::role) });
@@ -106,25 +133,13 @@ pub(crate) struct Ready {
 }
 
 impl Ready {
-    /// Puts the node back in every balancer, without waiting for their health checks.
-    pub(crate) async fn put_back(self, fleet: &Fleet, saved: &FleetSaved) -> Result<(), Error> {
-        fleet.admit_as(saved, self.role()).await
-    }
-
-    /// For a node that may have been the writer: fails if it has `read_only`, and a balancer would send it the writes all the same.
-    pub(crate) async fn check_can_be_writer(self, fleet: &Fleet, node: &str) -> Result<(), Error> {
-        if self.has_read_only
-            && let Some(balancer) = fleet.balancer_preferring(node).await?
-        {
-            let text = format!(
-                "Node {node} has read_only now, and would get all sessions of a backend. It stays out of rotation, because their \
-                 writes would fail."
-            );
-            return Err(Error::new(Trouble::Refused, balancer, text).hint(format!(
-                "Switch read_only off on {node}, or make it a backup in the balancer's configuration."
-            )));
+    /// Puts the node back in every balancer, without waiting for their health checks. One that has got `read_only` since it left
+    /// stays out if it would get the writes.
+    pub(crate) async fn put_back(self, connector: &Connector, fleet: &Fleet, saved: &FleetSaved) -> Result<(), Error> {
+        if self.has_read_only && !saved.had_read_only {
+            Box::pin(read_only::check_return(connector, fleet, &saved.node)).await?;
         }
-        Ok(())
+        fleet.admit_as(saved, self.role()).await
     }
 
     fn role(self) -> Role {
@@ -178,7 +193,7 @@ pub(crate) async fn resync_and_wait_ready(connector: &Connector, saved: &FleetSa
 
 /// Puts every balancer back as it was found, and waits until the node serves.
 pub(crate) async fn admit(run: &mut ActiveRun<'_>, saved: &FleetSaved, ready: Ready) -> Result<(), Error> {
-    ready.put_back(&run.fleet, saved).await?;
+    ready.put_back(&run.connector, &run.fleet, saved).await?;
     run.fleet.wait_until_served(saved).await?;
     run.drain_was_lost = false;
     run.writer.avoid_node(None).await;

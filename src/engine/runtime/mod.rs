@@ -15,6 +15,7 @@ pub(crate) mod pacer;
 pub(crate) mod past_runs;
 pub(crate) mod pools;
 pub(crate) mod process_list;
+pub(crate) mod read_only;
 pub(crate) mod recorder;
 pub(crate) mod replicas;
 pub(crate) mod reporter;

@@ -37,7 +37,7 @@ impl Runner<'_> {
                 saved
             }
             None => {
-                let saved = self.run.fleet.remember(name).await.map_err(|error| error.to_string())?;
+                let saved = drain::remember(&self.run, name, None).await.map_err(|error| error.to_string())?;
                 self.write_note(name, BALANCERS_NOTE_KEY, json!(saved)).await?;
                 saved
             }
@@ -85,7 +85,7 @@ impl Runner<'_> {
             None => self.run.fleet.remember(name).await.map_err(|error| error.to_string())?,
         };
         self.keep_snapshot(name, &saved).await?;
-        drain::drain(&self.run, &saved).await.map_err(|error| error.to_string())
+        drain::drain_regardless(&self.run, &saved).await.map_err(|error| error.to_string())
     }
 
     /// A node that has crashed after its return would get clients as soon as it starts, whether or not it has joined.

@@ -14,6 +14,7 @@ use crate::cluster::journal::{Journal, RunRow};
 use crate::cluster::{ClusterError, Connector};
 use crate::config::Settings;
 use crate::engine::open_run;
+use crate::engine::runtime::drain;
 use crate::engine::runtime::signals::Stop;
 use crate::engine::runtime::upgrade_record::UpgradeRecord;
 use crate::engine::runtime::wait::Wait;
@@ -57,7 +58,7 @@ pub(super) async fn gather(
         open_run(connector, settings),
     );
     let (host, (balancers, backup_age)) = tokio::join!(look_at_hosts(hosts, &nodes, installs), async {
-        (balancers(fleet, &nodes).await, backup_age(settings).await)
+        (balancers(connector, settings, fleet, &nodes).await, backup_age(settings).await)
     });
     let answering = connector.nodes().iter().filter(|node| seen_node(&nodes, &node.name).is_some());
     let looks = answering.map(|node| async { (node.name.clone(), observe::next_start(connector, hosts, node).await) });
@@ -93,6 +94,7 @@ pub(super) async fn gather(
         balancer_trouble: balancers.trouble,
         out_of_service: balancers.out_of_service,
         last: balancers.last,
+        undrainable: balancers.undrainable,
         configured,
         host_trouble: host.trouble,
         host_names: host.names,
@@ -160,9 +162,15 @@ struct BalancerFacts {
     trouble: Vec<String>,
     out_of_service: BTreeMap<String, Vec<String>>,
     last: Vec<String>,
+    undrainable: BTreeMap<String, String>,
 }
 
-async fn balancers(fleet: &Fleet, nodes: &[NodeObservation]) -> BalancerFacts {
+async fn balancers(
+    connector: &Connector,
+    settings: &Settings,
+    fleet: &Fleet,
+    nodes: &[NodeObservation],
+) -> BalancerFacts {
     let mut facts = BalancerFacts::default();
     match fleet.check().await {
         Ok(views) => {
@@ -174,6 +182,13 @@ async fn balancers(fleet: &Fleet, nodes: &[NodeObservation]) -> BalancerFacts {
             }
         }
         Err(error) => facts.trouble.push(error.to_string()),
+    }
+    // A node that is out, as in a run that is resumed, would make the others' drains look impossible.
+    if facts.trouble.is_empty() && facts.out_of_service.is_empty() {
+        for node in nodes.iter().map(|it| &it.node).filter(|node| !facts.last.contains(node)) {
+            let refusal = Box::pin(drain::refusal(connector, settings, node)).await;
+            facts.undrainable.extend(refusal.map(|error| (node.clone(), error.with_hints())));
+        }
     }
     facts
 }

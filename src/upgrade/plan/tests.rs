@@ -149,6 +149,7 @@ fn each_thing_that_is_wrong_is_named() {
     check(global(0, "wsrep_osu_method", "RSU"), "osu-method", Failed);
     check(|case| case.around.has_balancer = false, "no-balancer", Failed);
     check(|case| case.around.balancer_trouble.push("It is gone.".into()), "load-balancer", Failed);
+    check(|case| drop(case.around.undrainable.insert("n2".into(), "It is the last.".into())), "load-balancer", Failed);
     check(|case| case.around.open_run = Ok(Some("Run 7 is open.".into())), "no-open-run", Failed);
     check(|case| case.around.open_run = Err("no access".into()), "no-open-run", Unseen);
     check(|case| case.around.backup_age = None, "backup", Warned);

@@ -23,6 +23,8 @@ pub fn tests() -> Vec<Test> {
         test!(Long, each_method_with_read_only_standbys),
         test!(Full, a_writer_that_gets_read_only_in_its_turn_stays_out),
         test!(Long, a_lost_writer_that_returns_with_read_only_stays_out),
+        test!(Full, the_writer_is_not_drained_for_a_node_with_read_only),
+        test!(Long, a_roll_that_has_lost_its_standby_waits_for_a_writable_one),
         test!(Long, each_method_with_lower_case_names),
         test!(Long, each_method_without_a_balancer_or_a_binlog),
     ]
@@ -224,9 +226,40 @@ async fn a_lost_writer_that_returns_with_read_only_stays_out() -> Outcome {
     super::says(&schema(&file, &admit).await.expect_code(3), "n1 has read_only now");
     let stat = sandbox.haproxies()[0].ask("show stat").await?;
     assert!(stat.lines().any(|line| line.contains(",n1,") && line.contains(",MAINT")), "{stat}");
-    schema(&file, &[&admit[..], &["--as-reader"]].concat()).await.expect_code(0);
     nodes[0].execute("SET GLOBAL read_only = OFF").await?;
+    schema(&file, &admit).await.expect_code(0);
     ends_well(&sandbox).await
+}
+
+async fn the_writer_is_not_drained_for_a_node_with_read_only() -> Outcome {
+    let sandbox = site(&[Shape::ReadOnlyStandbys]).await;
+    let file = config(&sandbox, "");
+    let why = "would send the writes to n2, which has read_only";
+    super::says(&schema(&file, &["balancer", "check", "--yes", "--node", "n1"]).await.expect_code(3), why);
+    let restart = schema(&file, &["upgrade", "run", "--restart", "--yes"]).await.expect_code(3);
+    super::says(&restart, "The run would stop at n1");
+    super::says(&restart, why);
+    super::says(&schema(&file, &["balancer", "check", "--yes"]).await.expect_code(0), "n2");
+    assert_all_home(&sandbox).await;
+    Ok(())
+}
+
+async fn a_roll_that_has_lost_its_standby_waits_for_a_writable_one() -> Outcome {
+    let sandbox = site(&[Shape::ReadOnlyStandbys]).await;
+    tables(&sandbox).await?;
+    let (file, nodes) = (config(&sandbox, "min_serving = 1"), sandbox.nodes());
+    let index = "CREATE INDEX total ON app.orders (total)";
+    let mut run =
+        Running::in_step(&file, &["apply", "--yes", "--method=rsu", "--accept=read-only-lifted", "-e", index]);
+    assert!(run.until("drained", 2));
+    run.signal(Signal::SIGKILL);
+    run.end();
+    nodes[1].stop().await?;
+    let resume = ["resume", "--yes", "--gone-node", "n2"];
+    super::says(&schema(&file, &resume).await.expect_code(6), "would send the writes to n3, which has read_only");
+    nodes[2].execute("SET GLOBAL read_only = OFF").await?;
+    schema(&file, &resume).await.expect_code(0);
+    Ok(())
 }
 
 async fn each_method_with_lower_case_names() -> Outcome {

@@ -97,6 +97,10 @@ impl StoredRun {
                 }
                 self.state.iter_mut().flat_map(|state| &mut state.nodes).for_each(|node| node.stands_in = false);
             }
+            // No other node's `read_only` is lifted in the place of a lost standby's. The writer's drain says what it needs.
+            if let Some(writer) = &mut self.plan.writer {
+                writer.read_only_standby.take_if(|standby| *standby == name);
+            }
             saved.extend(self.rotation.remove(&name));
             self.plan.without.push(name);
         }

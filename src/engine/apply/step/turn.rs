@@ -15,6 +15,7 @@ use crate::engine::apply::nodes::Nodes;
 use crate::engine::runtime::active_run::ActiveRun;
 use crate::engine::runtime::drain::{self, Ready};
 use crate::engine::runtime::node_state::set_desync;
+use crate::engine::runtime::read_only::gets_all_writes;
 use crate::engine::runtime::reporter::Reporter;
 use crate::engine::runtime::signals::Stop;
 use crate::engine::runtime::wait::Wait;
@@ -47,7 +48,7 @@ impl Turns {
     pub(crate) async fn save_balancer_state(&mut self, cx: &Context<'_>, node: usize) -> Result<(), Fault> {
         let name = cx.nodes.name(node);
         if let Entry::Vacant(entry) = self.out.entry(name.clone()) {
-            let captured = cx.run.fleet.remember_with_standby(&name, cx.plan.read_only_standby_of(&name));
+            let captured = drain::remember(&cx.run, &name, cx.plan.read_only_standby_of(&name));
             let saved = captured.await.map_err(|error| {
                 let kind = match error.trouble {
                     Trouble::Unreachable | Trouble::Forbidden => FaultKind::Unobservable,
@@ -73,9 +74,7 @@ impl Turns {
             && !cx.nodes.provider(node).await?.has_read_only
         {
             set_read_only(&mut cx.nodes, &cx.run.reporter, standby, "OFF").await?;
-            // A balancer that goes by `read_only` learns of that at its monitor's next check. The drain reports one that does not.
-            let mut wait = Wait::new("the load balancers to see the writable standby", MONITOR_WITHIN, stop.clone());
-            while cx.run.fleet.capture(&name, None).await.is_err() && wait.pause(PROGRESS_INTERVAL).await.is_ok() {}
+            wait_for_monitors(cx, &name, stop.clone()).await;
         }
         drain::drain(&cx.run, saved).await.map_err(|error| balancer_fault(&cx.run.reporter, error))?;
         let Some(emptied) = wait_until_empty(cx, node, saved, stop).await? else { return Ok(Answer::Cancelled) };
@@ -90,9 +89,11 @@ impl Turns {
             cx.run.fleet.traffic_with_retries().await.map_err(|error| balancer_fault(&cx.run.reporter, error))?;
         let name = cx.nodes.name(node);
         // A standby gets `read_only` back while it is drained, because a write that meets it would fail.
-        if standby_after_turn(cx, node).await? == Standby::GetsReadOnly
-            || traffic.has_clients_of_writer(&name, &writer.node)
-        {
+        let gets_read_only = standby_after_turn(cx, node).await? == Standby::GetsReadOnly;
+        if gets_read_only {
+            wait_for_monitors(cx, &name, Stop::NEVER).await;
+        }
+        if gets_read_only || traffic.has_clients_of_writer(&name, &writer.node) {
             self.save_balancer_state(cx, node).await
         } else {
             Ok(())
@@ -117,9 +118,7 @@ impl Turns {
             Standby::GetsReadOnly => {
                 set_read_only(&mut cx.nodes, &cx.run.reporter, node, writer.standby_read_only()).await?
             }
-            Standby::StaysWritable => {
-                cx.hint(format!("read_only stays OFF on {name}, because all other nodes have it now."))
-            }
+            Standby::StaysWritable => cx.hint(format!("read_only stays OFF on {name}, because it is the writer now.")),
         }
         if is_drained { self.admit(cx, node).await } else { Ok(Answer::Done) }
     }
@@ -274,7 +273,7 @@ impl Turns {
             };
         };
         drain::resync(&cx.run.connector, &saved).await;
-        let ready = self.wait_until_ready(&mut cx.nodes, cx.plan, &cx.run, node).await?;
+        let ready = self.wait_until_ready(&mut cx.nodes, cx.plan, &cx.run, node).await.map_err(failed)?;
         drain::admit(&mut cx.run, &saved, ready).await.map_err(|error| balancer_fault(&cx.run.reporter, error))?;
         cx.timings.seconds.admit += drain::report_admitted(&cx.run, &name, started);
         self.returned.extend(self.out.remove_entry(&name));
@@ -298,7 +297,7 @@ impl Turns {
             return false;
         }
         let Ok(ready) = self.wait_until_ready(nodes, plan, run, node).await else { return false };
-        if ready.put_back(&run.fleet, &saved).await.is_err() {
+        if ready.put_back(&run.connector, &run.fleet, &saved).await.is_err() {
             return false;
         }
         run.reporter
@@ -313,14 +312,12 @@ impl Turns {
         plan: &Plan,
         run: &ActiveRun<'_>,
         node: usize,
-    ) -> Result<Ready, Fault> {
-        let (name, within) = (nodes.name(node), plan.policy.drain_timeout.max(SELF_REJOIN_TIMEOUT * 2));
-        let rejoin = async || self.rejoin.watch_node(nodes, &run.reporter, node).await;
-        let ready = drain::wait_until_ready(&run.connector, &name, within, rejoin).await.map_err(failed)?;
-        if plan.writer.as_ref().is_some_and(|writer| writer.node == name) {
-            ready.check_can_be_writer(&run.fleet, &name).await.map_err(|error| failed(error.with_hints()))?;
-        }
-        Ok(ready)
+    ) -> Result<Ready, String> {
+        let (connector, within) = (run.connector.clone(), plan.policy.drain_timeout.max(SELF_REJOIN_TIMEOUT * 2));
+        drain::wait_until_ready(&connector, &nodes.name(node), within, async || {
+            self.rejoin.watch_node(nodes, &run.reporter, node).await
+        })
+        .await
     }
 }
 
@@ -348,6 +345,13 @@ async fn wait_until_empty(
     emptied.map(Some).map_err(|error| balancer_fault(&cx.run.reporter, error))
 }
 
+/// Waits until the balancers would let a node go: one that goes by `read_only` learns of a change at its monitor's next check. The
+/// drain reports one that still refuses.
+async fn wait_for_monitors(cx: &Context<'_>, name: &str, stop: Stop) {
+    let mut wait = Wait::new("the load balancers to see which nodes are writable", MONITOR_WITHIN, stop);
+    while cx.run.fleet.capture(name, None).await.is_err() && wait.pause(PROGRESS_INTERVAL).await.is_ok() {}
+}
+
 /// The standby with `read_only` that takes the writes during this node's turn.
 fn read_only_standby(nodes: &Nodes, plan: &Plan, node: usize) -> Option<usize> {
     let standby = plan.read_only_standby_of(&nodes.name(node))?;
@@ -360,21 +364,25 @@ enum Standby {
     /// The run has not lifted it on this node, or it is back already.
     Unchanged,
     GetsReadOnly,
-    /// After a failover no other node can take the writes.
+    /// A failover has made it the writer: all other nodes have `read_only`, or a balancer sends it the writes.
     StaysWritable,
 }
 
-async fn standby_after_turn(cx: &mut Context<'_>, node: usize) -> Result<Standby, ClusterError> {
+async fn standby_after_turn(cx: &mut Context<'_>, node: usize) -> Result<Standby, Fault> {
     let standby = cx.plan.writer.as_ref().and_then(|writer| writer.read_only_standby.as_ref());
     if standby != Some(&cx.nodes.name(node)) || cx.nodes.provider(node).await?.has_read_only {
         return Ok(Standby::Unchanged);
+    }
+    let is_writer = gets_all_writes(&cx.run.connector, &cx.run.fleet, &cx.nodes.name(node)).await;
+    if is_writer.map_err(|error| balancer_fault(&cx.run.reporter, error))? {
+        return Ok(Standby::StaysWritable);
     }
     let mut verdict = Ok(Standby::StaysWritable);
     for other in (0..cx.nodes.len()).filter(|other| *other != node) {
         match cx.nodes.provider(other).await {
             Ok(now) if now.has_read_only => {}
             Ok(_) => return Ok(Standby::GetsReadOnly),
-            Err(error) => verdict = Err(error),
+            Err(error) => verdict = Err(error.into()),
         }
     }
     verdict

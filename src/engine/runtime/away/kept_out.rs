@@ -9,7 +9,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::balancer::{Fleet, FleetSaved, Trouble};
+use crate::balancer::{Fleet, FleetSaved};
 use crate::cluster::journal::Journal;
 use crate::cluster::{Connector, Node};
 use crate::config::{Address, BalancerKind, BalancerSettings, Settings};
@@ -75,7 +75,7 @@ impl<'a> KeptOut<'a> {
         let address = known.or_else(|| name.parse().ok());
         let address = address.unwrap_or_else(|| Address::Tcp { host: name.to_owned(), port: 3306 });
         let (mut list, mut is_out) = (self.read().await?, false);
-        for fleet in self.fleet(Node { name: name.to_owned(), address })?.split_per_balancer() {
+        for fleet in self.fleet(&[Node { name: name.to_owned(), address }])?.split_per_balancer() {
             match self.take_out_of_balancer(&fleet, name, &mut list).await {
                 Ok(is_shut) => is_out |= is_shut,
                 Err(failure) => problems.push(failure.message),
@@ -111,26 +111,20 @@ impl<'a> KeptOut<'a> {
             .collect())
     }
 
-    /// Puts a Synced node back as the balancers had it. Returns whether it was kept out. Nothing says whether the node was the
-    /// writer before it left, so it counts as one unless the user says that it `is_reader`.
-    pub(crate) async fn admit(&self, name: &str, gone_balancers: &[String], is_reader: bool) -> Result<bool, Failure> {
+    /// Puts a Synced node back as the balancers had it. Returns whether it was kept out.
+    pub(crate) async fn admit(&self, name: &str, gone_balancers: &[String]) -> Result<bool, Failure> {
         let (node, mut list) = (self.connector.node(name)?, self.read().await?);
         let Some(saved) = list.saved_state_of(node).cloned() else { return Ok(false) };
         let ready = wait_until_ready(self.connector, name, SYNCED_WITHIN, async || ())
             .await
             .map_err(|why| Failure::refused(why).next("schema status"))?;
-        let mut fleet = self.fleet(Node { name: saved.node.clone(), address: node.address.clone() })?;
+        let mut nodes = Vec::from_iter(self.connector.nodes().iter().filter(|other| other.name != name).cloned());
+        nodes.push(Node { name: saved.node.clone(), address: node.address.clone() });
+        let mut fleet = self.fleet(&nodes)?;
         fleet.give_up(gone_balancers, &[&saved])?;
         fleet.retain_saved_balancers(&saved);
         fleet.is_that_of(&saved)?;
-        if !is_reader {
-            let as_reader = format!("If that backend gets only reads, run `{} --as-reader`.", admit_command(name));
-            ready.check_can_be_writer(&fleet, &saved.node).await.map_err(|error| match error.trouble {
-                Trouble::Refused => error.hint(as_reader),
-                _ => error,
-            })?;
-        }
-        ready.put_back(&fleet, &saved).await?;
+        ready.put_back(self.connector, &fleet, &saved).await?;
         list.nodes.remove(&saved.node);
         self.write(&mut list).await?;
         Ok(true)
@@ -138,20 +132,20 @@ impl<'a> KeptOut<'a> {
 
     /// Admits a node that has returned, because a roll counts on it. Returns what to tell the user.
     pub(crate) async fn admit_to_run(&self, name: &str) -> Option<String> {
-        match Box::pin(self.admit(name, &[], false)).await {
+        match Box::pin(self.admit(name, &[])).await {
             Ok(was_out) => was_out.then(|| format!("{name} is back in the load balancers.")),
             Err(why) => Some(format!("{name} may still need `{}`. {}", admit_command(name), why.message)),
         }
     }
 
-    /// The balancers in front of one node. A pod is left to its probes: it would lose a mark when it is made anew.
-    fn fleet(&self, node: Node) -> Result<Fleet, Failure> {
+    /// The balancers in front of these nodes. A pod is left to its probes: it would lose a mark when it is made anew.
+    fn fleet(&self, nodes: &[Node]) -> Result<Fleet, Failure> {
         let mut balancers = self.balancers.to_vec();
         balancers.retain(|balancer| !matches!(balancer.kind, BalancerKind::Kubernetes(_)));
         for balancer in &mut balancers {
-            balancer.servers.0.retain(|name, _| *name == node.name);
+            balancer.servers.0.retain(|name, _| nodes.iter().any(|node| node.name == *name));
         }
-        Ok(Fleet::open(&balancers, &[node], 0)?)
+        Ok(Fleet::open(&balancers, nodes, 0)?)
     }
 
     async fn read(&self) -> Result<List, Failure> {
