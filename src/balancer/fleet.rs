@@ -381,7 +381,8 @@ impl Fleet {
             balancers.insert(balancer.label().to_owned(), state);
             is_needed = true;
         }
-        Ok(is_needed.then(|| FleetSaved { node: node.to_owned(), balancers, had_read_only: false }))
+        let had_read_only = earlier.is_some_and(|it| it.had_read_only);
+        Ok(is_needed.then(|| FleetSaved { node: node.to_owned(), balancers, had_read_only }))
     }
 
     /// What is remembered of the node, with the balancers and places that have come into the configuration since: they

@@ -55,12 +55,19 @@ pub struct Route {
     pub backend: String,
     pub with: Vec<String>,
     pub without: Vec<String>,
+    /// A stick table sends all sessions to the node, until a drain clears it.
+    pub is_stuck: bool,
 }
 
 impl Route {
     /// Whether `node` gets all new sessions while it is in rotation.
     pub(crate) fn prefers(&self, node: &str) -> bool {
         self.with == [node]
+    }
+
+    /// Whether a drain of `node` moves all sessions of the backend.
+    pub(crate) fn rests_on(&self, node: &str) -> bool {
+        self.is_stuck || self.prefers(node)
     }
 }
 

@@ -443,7 +443,9 @@ fn balancer(subject: &Subject) -> Check {
     }
     let undrainable = |node: &String| Some((node.clone(), subject.around.undrainable.get(node)?));
     if let Some((node, why)) = subject.pending.iter().find_map(undrainable) {
-        let text = format!("The run would stop at {node}. {why} With `--only`, the other nodes can go first.");
+        let text = format!(
+            "The run would stop at {node}. {why} Take the other nodes first, with `--only`: a restart undoes SET GLOBAL."
+        );
         return Check::fail("load-balancer", text);
     }
     if !subject.around.has_balancer {

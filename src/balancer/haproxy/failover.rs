@@ -1,4 +1,7 @@
-//! Whether a backend sends all sessions to one node, and to which. Sites do that with `backup` servers, or with `stick on dst`.
+//! Whether a backend sends all sessions to one node, and to which. Sites do that with `backup` servers, `stick on dst` or
+//! `balance first`.
+
+use std::collections::BTreeSet;
 
 use super::tables::Server;
 use super::{HaProxy, standing};
@@ -41,31 +44,44 @@ impl HaProxy {
     }
 
     pub(super) async fn read_routes(&self, node: &str) -> Result<Vec<Route>, Error> {
-        let (_, _, servers) = self.current_servers().await?;
-        let recipients = |backend: &String, has_node: bool| {
-            let is_in = |server: &&Server| match self.node_of(server) {
-                Some(name) if name == node => has_node,
-                _ => standing(server).is_usable(),
+        let (process, _, servers) = self.current_servers().await?;
+        let mut entries = Vec::new();
+        for name in self.servers.keys() {
+            // A node that HAProxy does not know has no entries.
+            let of_node = self.stick_entries_of(process, name, &servers).await.unwrap_or_default();
+            entries.extend(of_node.into_iter().map(|entries| (name.as_str(), entries)));
+        }
+        let route = |backend: &String| {
+            let steering = entries.iter().filter(|(_, entries)| entries.may_steer(backend, &servers));
+            let stuck = BTreeSet::from_iter(steering.map(|(name, _)| *name));
+            let stuck = stuck.first().copied().filter(|_| stuck.len() == 1);
+            let recipients = |has_node: bool| {
+                let mut nodes = self.balanced_among(backend, &servers, node, has_node);
+                if let Some(other) = stuck.filter(|other| *other != node && nodes.iter().any(|it| it == other)) {
+                    nodes = vec![other.to_owned()];
+                }
+                nodes
             };
-            let (mut backups, active): (Vec<&Server>, _) = servers
-                .iter()
-                .filter(|server| server.backend == *backend)
-                .filter(is_in)
-                .partition(|server| server.backup);
-            backups.truncate(1);
-            let chosen = if active.is_empty() { backups } else { active };
-            chosen
-                .into_iter()
-                .map(|server| self.node_of(server).cloned().unwrap_or_else(|| server.full_name()))
-                .collect()
-        };
-        let route = |backend: &String| Route {
-            balancer: self.label.clone(),
-            backend: backend.clone(),
-            with: recipients(backend, true),
-            without: recipients(backend, false),
+            let (balancer, is_stuck) = (self.label.clone(), stuck == Some(node));
+            Route { balancer, backend: backend.clone(), with: recipients(true), without: recipients(false), is_stuck }
         };
         Ok(self.backends.iter().map(route).collect())
+    }
+
+    /// The nodes among which a backend chooses for a new session, with `node` or without it. Another server stands under its own name.
+    fn balanced_among(&self, backend: &str, servers: &[Server], node: &str, has_node: bool) -> Vec<String> {
+        let is_in = |server: &&Server| match self.node_of(server) {
+            Some(name) if name == node => has_node,
+            _ => standing(server).is_usable(),
+        };
+        let usable = servers.iter().filter(|server| server.backend == backend).filter(is_in);
+        let (backups, mut chosen): (Vec<&Server>, _) = usable.partition(|server| server.backup);
+        if chosen.is_empty() {
+            chosen.extend(backups.first());
+        } else if chosen[0].balances_first {
+            chosen = Vec::from_iter(chosen.into_iter().min_by_key(|server| server.id));
+        }
+        chosen.into_iter().map(|server| self.node_of(server).cloned().unwrap_or_else(|| server.full_name())).collect()
     }
 
     fn node_of(&self, server: &Server) -> Option<&String> {

@@ -22,6 +22,13 @@ pub(super) struct StickEntries {
     strangers: usize,
 }
 
+impl StickEntries {
+    /// Whether the table is that of `backend`, or stands alone and may serve any.
+    pub(super) fn may_steer(&self, backend: &str, servers: &[Server]) -> bool {
+        self.table == backend || servers.iter().all(|server| server.backend != self.table)
+    }
+}
+
 impl fmt::Display for StickEntries {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Stick table {} sends {} key(s) to the drained server.", self.table, self.entries)

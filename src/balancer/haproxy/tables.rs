@@ -29,6 +29,8 @@ pub(super) struct Server {
     /// The word of `show stat`: UP, DOWN, DRAIN, MAINT, `no check`, `UP 1/3` and so on.
     pub status: String,
     pub backup: bool,
+    /// Its backend has `balance first`: the server with the lowest number gets all sessions that it can take.
+    pub balances_first: bool,
     pub sessions: u64,
     /// Sessions that the server has received since the process started.
     pub begun: u64,
@@ -96,6 +98,12 @@ pub(super) fn servers(state: &str, stat: &str) -> Option<Vec<Server>> {
     for line in stat.lines().filter(|line| !line.starts_with('#') && !line.is_empty()) {
         let row = Row { header: &header, cells: split_csv(line) };
         let (backend, name) = (row.text("pxname")?, row.text("svname")?);
+        if name == "BACKEND" && row.text("algo") == Some("first") {
+            servers
+                .iter_mut()
+                .filter(|server| server.backend == backend)
+                .for_each(|server| server.balances_first = true);
+        }
         let Some(server) = servers.iter_mut().find(|server| server.backend == backend && server.name == name) else {
             continue; // FRONTEND, BACKEND and listeners.
         };
@@ -224,6 +232,7 @@ mod tests {
                     agent: false,
                     status: "DOWN".into(),
                     backup: false,
+                    balances_first: false,
                     sessions: 3,
                     begun: 8,
                     errors: 12,

@@ -506,7 +506,8 @@ fn promote_backup_writer(
         .cloned()
         .ok_or_else(|| {
             format!(
-                "{}:{} is the only writer of host group {} and no backup could take its place; it is not drained.",
+                "{}:{} is the only writer of host group {} and no backup could take its place; it is not drained. A node \
+                 becomes a backup once its read_only is off.",
                 writer.host, writer.port, group.writer
             )
         })?;

@@ -149,7 +149,7 @@ pub(crate) async fn test_drain(
 /// The first node in the balancers' order that can be drained. If none can, the rehearsal of the first one says why.
 async fn first_drainable(connector: &Connector, settings: &Settings, order: Vec<String>) -> Result<String, Failure> {
     for node in &order {
-        if drain::refusal(connector, settings, node).await.is_none() {
+        if drain::trial(connector, settings, node, None).await.is_ok() {
             return Ok(node.clone());
         }
     }

@@ -8,11 +8,11 @@ use super::platform;
 use crate::balancer::{Client, Fleet, Traffic, Trouble, by_user_and_host};
 use crate::cluster::{ClusterError, Connector, Node, Session};
 use crate::config::Settings;
-use crate::engine::runtime::away;
 use crate::engine::runtime::pools::{clients_that_stay, writing_clients};
 use crate::engine::runtime::process_list::ProcessList;
 use crate::engine::runtime::signals::Stop;
 use crate::engine::runtime::wait::Wait;
+use crate::engine::runtime::{away, drain};
 use crate::join::join_all;
 use crate::plan::check::{Finding, Verdict};
 use crate::plan::facts::{NodeObservation, seen_node};
@@ -117,16 +117,18 @@ pub(super) async fn obstacle_in_balancers(
     if !to_run {
         timeout(BALANCER_TIMEOUT, fleet.monitors()).await.ok()?.ok()?;
     }
-    match undrainable_node(&fleet, plan).await {
+    match undrainable_node(connector, settings, plan).await {
         None => read_only_sharer(&fleet, plan, nodes).await,
         found => found,
     }
 }
 
 /// The finding for the first node whose drain a balancer would refuse.
-async fn undrainable_node(fleet: &Fleet, plan: &Plan) -> Option<Finding> {
+async fn undrainable_node(connector: &Connector, settings: &Settings, plan: &Plan) -> Option<Finding> {
     for node in &plan.nodes {
-        let Err(error) = fleet.capture(node, plan.read_only_standby_of(node)).await else { continue };
+        let Err(error) = drain::trial(connector, settings, node, plan.read_only_standby_of(node)).await else {
+            continue;
+        };
         if error.trouble != Trouble::Refused {
             return None;
         }

@@ -29,21 +29,23 @@ pub(crate) async fn remember(run: &ActiveRun<'_>, node: &str, standby: Option<&s
     Ok(FleetSaved { had_read_only: read_only::has_read_only(&run.connector, node).await == Some(true), ..saved })
 }
 
-/// Why a drain of `node` would be refused now. Changes nothing.
-pub(crate) async fn refusal(connector: &Connector, settings: &Settings, node: &str) -> Option<Error> {
+/// Fails as a drain of `node` would now, with `standby` as in [`remember`]. Changes nothing.
+pub(crate) async fn trial(
+    connector: &Connector,
+    settings: &Settings,
+    node: &str,
+    standby: Option<&str>,
+) -> Result<(), Error> {
     // The trial has a fleet of its own, because a balancer takes a capture for the beginning of a drain.
-    let fleet = away::fleet(&settings.balancers, connector, settings.policy.min_serving).ok()?;
-    let refusal = match fleet.capture(node, None).await {
-        Ok(_) => read_only::check_drain(connector, &fleet, node).await.err(),
-        Err(error) => Some(error),
-    };
-    refusal.filter(|error| error.trouble == Trouble::Refused)
+    let fleet = away::fleet(&settings.balancers, connector, settings.policy.min_serving)?;
+    fleet.capture(node, standby).await?;
+    Box::pin(read_only::check_drain(connector, &fleet, node, standby)).await
 }
 
 /// Stops the balancers from sending new sessions to a node, unless its writes would fail elsewhere. Not cancel-safe: a balancer's
 /// state would be unknown.
 pub(crate) async fn drain(run: &ActiveRun<'_>, saved: &FleetSaved) -> Result<(), Error> {
-    Box::pin(read_only::check_drain(&run.connector, &run.fleet, &saved.node)).await?;
+    Box::pin(read_only::check_drain(&run.connector, &run.fleet, &saved.node, None)).await?;
     drain_regardless(run, saved).await
 }
 

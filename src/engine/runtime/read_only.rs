@@ -1,7 +1,8 @@
 //! Keeps the clients' writes away from nodes with `read_only`, behind a balancer that does not look at that setting.
 //!
 //! Nothing says which backend gets the writes. So a drain or a return is refused only if it sends a backend's sessions to a node
-//! with `read_only`, and leaves no backend that leads to writable nodes alone.
+//! with `read_only`, and leaves no backend that leads to writable nodes alone. Where a ProxySQL or a MaxScale stands beside such a
+//! balancer, the writes are taken to go through that.
 
 use std::collections::BTreeSet;
 
@@ -25,11 +26,12 @@ struct Routes<'a> {
 
 impl<'a> Routes<'a> {
     async fn read(connector: &Connector, fleet: &Fleet, node: &'a str) -> Result<Self, Error> {
-        let routes = fleet.routes(node).await?;
-        let mut names = BTreeSet::new();
-        if routes.iter().any(|route| route.prefers(node)) {
-            names.extend(routes.iter().flat_map(|route| route.with.iter().chain(&route.without)));
+        let mut routes = fleet.routes(node).await?;
+        let matters = routes.iter().any(|route| route.rests_on(node));
+        if !matters || fleet.traffic().await.is_ok_and(|traffic| traffic.moves_sessions) {
+            routes.clear();
         }
+        let names = BTreeSet::from_iter(routes.iter().flat_map(|route| route.with.iter().chain(&route.without)));
         let look = async |name: &String| has_read_only(connector, name).await?.then(|| name.clone());
         let read_only = join_all(names.into_iter().map(look)).await.into_iter().flatten().collect();
         Ok(Self { node, routes, read_only })
@@ -39,13 +41,17 @@ impl<'a> Routes<'a> {
         !nodes.is_empty() && !nodes.iter().any(|node| self.read_only.contains(node))
     }
 
-    /// The backend whose writes would fail if the node were drained, and the node that would reject them.
-    fn broken_by_drain(&self) -> Option<(&Route, &String)> {
-        if self.read_only.contains(self.node) || self.routes.iter().any(|route| self.all_take_writes(&route.without)) {
+    /// The backend whose writes would fail if the node were drained, and the node that would reject them. `standby` gives up its
+    /// `read_only` for the sessions that the drain moves; a backend that leads to it anyway is one for reads.
+    fn broken_by_drain(&self, standby: Option<&str>) -> Option<(&Route, &String)> {
+        let (moved, others): (Vec<&Route>, _) = self.routes.iter().partition(|route| route.rests_on(self.node));
+        if self.read_only.contains(self.node) || others.iter().any(|route| self.all_take_writes(&route.without)) {
             return None;
         }
-        let mut preferring = self.routes.iter().filter(|route| route.prefers(self.node));
-        preferring.find_map(|route| Some((route, route.without.iter().find(|heir| self.read_only.contains(*heir))?)))
+        let rejects = |heir: &&String| self.read_only.contains(*heir) && Some(heir.as_str()) != standby;
+        let broken: Option<Vec<_>> =
+            moved.into_iter().map(|route| Some((route, route.without.iter().find(rejects)?))).collect();
+        broken?.into_iter().next()
     }
 
     /// The backend whose writes would fail if the node were in rotation with `read_only`.
@@ -59,16 +65,19 @@ impl<'a> Routes<'a> {
     }
 }
 
-/// Fails if a drain of `node` would hand the writes to a node with `read_only`.
-pub(super) async fn check_drain(connector: &Connector, fleet: &Fleet, node: &str) -> Result<(), Error> {
+/// Fails if a drain of `node` would hand the writes to a node with `read_only`. `standby` gives that up before the drain.
+pub(super) async fn check_drain(
+    connector: &Connector,
+    fleet: &Fleet,
+    node: &str,
+    standby: Option<&str>,
+) -> Result<(), Error> {
     let routes = Routes::read(connector, fleet, node).await?;
-    let Some((route, heir)) = routes.broken_by_drain() else { return Ok(()) };
-    let text = format!(
-        "Without {node}, backend {} would send the writes to {heir}, which has read_only. So {node} is not drained. Switch read_only \
-         off on {heir} for the turn of {node}.",
-        route.backend
-    );
-    Err(Error::new(Trouble::Refused, &route.balancer, text))
+    let Some((route, heir)) = routes.broken_by_drain(standby) else { return Ok(()) };
+    let text =
+        format!("Without {node}, backend {} could send the writes to {heir}, which has read_only.", route.backend);
+    let advice = format!("Switch read_only off on {heir} for the turn of {node}.");
+    Err(Error::new(Trouble::Refused, &route.balancer, text).hint(advice))
 }
 
 /// Fails if `node`, which has `read_only`, would take the writes from a node that has not.
@@ -96,12 +105,19 @@ pub(crate) async fn gets_all_writes(connector: &Connector, fleet: &Fleet, node: 
 mod tests {
     use super::*;
 
-    /// `a/b a,c/c`: for each backend, where its sessions go with the node `a` and without it.
+    /// `a/b a,c/c`: for each backend, where its sessions go with the node `a` and without it. `*` marks one that sticks to `a`.
     fn routes(backends: &str, read_only: &str) -> Routes<'static> {
         let names = |text: &str| Vec::from_iter(text.split_terminator(',').map(ToOwned::to_owned));
         let route = |text: &str| {
-            let (with, without) = text.split_once('/').unwrap();
-            Route { balancer: String::new(), backend: text.to_owned(), with: names(with), without: names(without) }
+            let (with, without) = text.trim_start_matches('*').split_once('/').unwrap();
+            let is_stuck = text.starts_with('*');
+            Route {
+                balancer: String::new(),
+                backend: text.to_owned(),
+                with: names(with),
+                without: names(without),
+                is_stuck,
+            }
         };
         Routes {
             node: "a",
@@ -120,11 +136,19 @@ mod tests {
             ("a,b,c/b,c a/b", "b", Some("b")),
             ("a/c b/b", "c", None),
             ("a,b,c/b,c", "b,c", None),
+            ("*a,b,c/b,c", "c", Some("c")),
+            ("*a,b,c/b,c", "", None),
             ("a/", "", None),
         ] {
             let routes = routes(backends, read_only);
-            assert_eq!(routes.broken_by_drain().map(|(_, heir)| heir.as_str()), heir, "{backends} {read_only}");
+            assert_eq!(routes.broken_by_drain(None).map(|(_, heir)| heir.as_str()), heir, "{backends} {read_only}");
         }
+    }
+
+    #[test]
+    fn a_standby_counts_as_writable_only_for_the_sessions_that_a_drain_moves() {
+        assert!(routes("a/b c/c", "b,c").broken_by_drain(Some("b")).is_none());
+        assert!(routes("*a,b,c/b,c b/b", "b,c").broken_by_drain(Some("b")).is_some());
     }
 
     #[test]
@@ -136,6 +160,7 @@ mod tests {
             ("a/c b/b", "c", false),
             ("a/b b,c/b,c", "", false),
             ("b/b", "", false),
+            ("*a,b/b", "", false),
             ("a,b,c/b,c", "", false),
         ] {
             assert_eq!(

@@ -43,7 +43,7 @@ impl Runner<'_> {
             }
         };
         self.touched = true;
-        drain::drain(&self.run, &saved).await.map_err(|error| error.to_string())?;
+        drain::drain(&self.run, &saved).await.map_err(|error| error.with_hints())?;
         self.held = Some(name.to_owned());
         let policy = &self.settings.policy;
         // If some clients bypass the balancers, the process list cannot tell them apart, so only the balancers' counts are used.

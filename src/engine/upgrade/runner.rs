@@ -510,7 +510,8 @@ impl<'a> Runner<'a> {
     fn time_breakdown(&self, wall: f64) -> Parts {
         let sum = |steps: &[Step]| -> f64 {
             let of = |node: &BTreeMap<&str, f64>| steps.iter().filter_map(|step| node.get(step.name())).sum::<f64>();
-            self.seconds.values().map(of).sum()
+            // An empty sum is -0.0, which would be printed with its sign.
+            self.seconds.values().map(of).sum::<f64>().abs()
         };
         let servers = sum(&[Step::Stop, Step::Reboot, Step::Start, Step::Join]);
         let (settle, drain) = (sum(&[Step::Settle]), sum(&[Step::Drain]));

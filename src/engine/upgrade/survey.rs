@@ -8,7 +8,7 @@ use serde::Deserialize;
 
 use super::hosts::{Command, Hosts};
 use super::{Options, observe};
-use crate::balancer::Fleet;
+use crate::balancer::{Fleet, Trouble};
 use crate::cluster::facts::glance_all;
 use crate::cluster::journal::{Journal, RunRow};
 use crate::cluster::{ClusterError, Connector};
@@ -186,7 +186,8 @@ async fn balancers(
     // A node that is out, as in a run that is resumed, would make the others' drains look impossible.
     if facts.trouble.is_empty() && facts.out_of_service.is_empty() {
         for node in nodes.iter().map(|it| &it.node).filter(|node| !facts.last.contains(node)) {
-            let refusal = Box::pin(drain::refusal(connector, settings, node)).await;
+            let trial = Box::pin(drain::trial(connector, settings, node, None)).await;
+            let refusal = trial.err().filter(|error| error.trouble == Trouble::Refused);
             facts.undrainable.extend(refusal.map(|error| (node.clone(), error.with_hints())));
         }
     }

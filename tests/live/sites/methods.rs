@@ -13,7 +13,7 @@ use crate::referee::snapshot::Snapshot;
 use crate::resume::Running;
 use crate::running::assert_all_home;
 use crate::support::error_logs::Harm;
-use crate::support::{Test, incidents, until};
+use crate::support::{PATIENCE, Test, incidents, until};
 
 const ROWS: u64 = 3_000;
 
@@ -234,12 +234,32 @@ async fn a_lost_writer_that_returns_with_read_only_stays_out() -> Outcome {
 async fn the_writer_is_not_drained_for_a_node_with_read_only() -> Outcome {
     let sandbox = site(&[Shape::ReadOnlyStandbys]).await;
     let file = config(&sandbox, "");
-    let why = "would send the writes to n2, which has read_only";
+    let why = "could send the writes to n2, which has read_only";
     super::says(&schema(&file, &["balancer", "check", "--yes", "--node", "n1"]).await.expect_code(3), why);
     let restart = schema(&file, &["upgrade", "run", "--restart", "--yes"]).await.expect_code(3);
     super::says(&restart, "The run would stop at n1");
     super::says(&restart, why);
     super::says(&schema(&file, &["balancer", "check", "--yes"]).await.expect_code(0), "n2");
+
+    let haproxy = &sandbox.haproxies()[0];
+    let without_backups = std::fs::read_to_string(haproxy.config())?.replace(" backup", "");
+    for one_writer in ["balance first", "stick-table type ip size 1\n    stick on dst"] {
+        std::fs::write(haproxy.config(), without_backups.replace("balance leastconn", one_writer))?;
+        haproxy.reload().await?;
+        haproxy.wait_up(sandbox.nodes(), PATIENCE).await?;
+        haproxy.ask("set table galera key 127.0.0.1 data.server_id 1").await?;
+        super::says(&schema(&file, &["balancer", "check", "--yes", "--node", "n1"]).await.expect_code(3), why);
+    }
+    tables(&sandbox).await?;
+    let roll = [
+        "apply",
+        "--yes",
+        "--method=rsu",
+        "--accept=read-only-lifted",
+        "-e",
+        "CREATE INDEX total ON app.orders (total)",
+    ];
+    super::says(&schema(&file, &roll).await.expect_code(3), "could send the writes to n3");
     assert_all_home(&sandbox).await;
     Ok(())
 }
@@ -256,7 +276,7 @@ async fn a_roll_that_has_lost_its_standby_waits_for_a_writable_one() -> Outcome 
     run.end();
     nodes[1].stop().await?;
     let resume = ["resume", "--yes", "--gone-node", "n2"];
-    super::says(&schema(&file, &resume).await.expect_code(6), "would send the writes to n3, which has read_only");
+    super::says(&schema(&file, &resume).await.expect_code(6), "could send the writes to n3, which has read_only");
     nodes[2].execute("SET GLOBAL read_only = OFF").await?;
     schema(&file, &resume).await.expect_code(0);
     Ok(())
