@@ -442,7 +442,10 @@ fn balancer(subject: &Subject) -> Check {
         return Check::fail("load-balancer", subject.around.balancer_trouble.join(" "));
     }
     let undrainable = |node: &String| Some((node.clone(), subject.around.undrainable.get(node)?));
-    if let Some((node, why)) = subject.pending.iter().find_map(undrainable) {
+    // A standby that loses `read_only` in its turn can take the writes after it, so today's trial of the drains proves nothing.
+    let next_starts = subject.pending.iter().filter_map(|node| subject.around.next_starts.get(node));
+    let gains_writer = next_starts.flat_map(|next| &next.changes).any(|change| change.loses_read_only());
+    if let Some((node, why)) = subject.pending.iter().find_map(undrainable).filter(|_| !gains_writer) {
         let text = format!(
             "The run would stop at {node}. {why} Take the other nodes first, with `--only`: a restart undoes SET GLOBAL."
         );

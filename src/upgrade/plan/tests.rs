@@ -478,6 +478,16 @@ fn a_restart_that_leaves_no_writer_needs_consent() {
 }
 
 #[test]
+fn a_standby_that_loses_read_only_lets_the_writer_be_drained() {
+    let will_be_writable = |case: &mut Case| {
+        case.around.undrainable.insert("n1".into(), "Its standby has read_only.".into());
+        let change = SettingChange { name: "read_only".into(), before: Some("ON".into()), after: Some("OFF".into()) };
+        case.around.next_starts.insert("n2".into(), NextStart { changes: vec![change], ..NextStart::default() });
+    };
+    check(will_be_writable, "load-balancer", Verdict::Passed);
+}
+
+#[test]
 fn a_new_provider_alone_takes_each_node_and_names_the_arbitrator() {
     let mut case = case();
     case.all(|facts| {
