@@ -1,5 +1,6 @@
 //! Each method on each shape, under load.
 
+use std::path::Path;
 use std::time::Duration;
 
 use galera_schema::sandbox::workload::{Profile, Window, Workload, fill, prepare};
@@ -185,14 +186,21 @@ async fn each_method_with_read_only_standbys() -> Outcome {
     ends_well(&sandbox).await
 }
 
+const LIFTING_ROLL: [&str; 6] =
+    ["apply", "--yes", "--method=rsu", "--accept=read-only-lifted", "-e", "CREATE INDEX total ON app.orders (total)"];
+
+/// A roll that may lift a standby's `read_only`, held once so many nodes have been drained. The writer is the third.
+fn lifting_roll_at_drain(config: &Path, drains: usize) -> Running {
+    let mut run = Running::in_step(config, &LIFTING_ROLL);
+    assert!(run.until("drained", drains));
+    run
+}
+
 async fn a_writer_that_gets_read_only_in_its_turn_stays_out() -> Outcome {
     let sandbox = site(&[Shape::ReadOnlyStandbys]).await;
     tables(&sandbox).await?;
     let (file, nodes) = (config(&sandbox, ""), sandbox.nodes());
-    let index = "CREATE INDEX total ON app.orders (total)";
-    let mut run =
-        Running::in_step(&file, &["apply", "--yes", "--method=rsu", "--accept=read-only-lifted", "-e", index]);
-    assert!(run.until("drained", 3));
+    let run = lifting_roll_at_drain(&file, 3);
     nodes[0].execute("SET GLOBAL read_only = ON").await?;
     run.let_go();
     let (code, said) = run.end_with_reason();
@@ -209,10 +217,7 @@ async fn a_lost_writer_that_returns_with_read_only_stays_out() -> Outcome {
     let sandbox = site(&[Shape::ReadOnlyStandbys]).await;
     tables(&sandbox).await?;
     let (file, nodes) = (config(&sandbox, "min_serving = 1"), sandbox.nodes());
-    let index = "CREATE INDEX total ON app.orders (total)";
-    let mut run =
-        Running::in_step(&file, &["apply", "--yes", "--method=rsu", "--accept=read-only-lifted", "-e", index]);
-    assert!(run.until("drained", 3));
+    let run = lifting_roll_at_drain(&file, 3);
     run.signal(Signal::SIGKILL);
     run.end();
     nodes[0].stop().await?;
@@ -251,15 +256,7 @@ async fn the_writer_is_not_drained_for_a_node_with_read_only() -> Outcome {
         super::says(&schema(&file, &["balancer", "check", "--yes", "--node", "n1"]).await.expect_code(3), why);
     }
     tables(&sandbox).await?;
-    let roll = [
-        "apply",
-        "--yes",
-        "--method=rsu",
-        "--accept=read-only-lifted",
-        "-e",
-        "CREATE INDEX total ON app.orders (total)",
-    ];
-    super::says(&schema(&file, &roll).await.expect_code(3), "could send the writes to n3");
+    super::says(&schema(&file, &LIFTING_ROLL).await.expect_code(3), "could send the writes to n3");
     assert_all_home(&sandbox).await;
     Ok(())
 }
@@ -268,10 +265,7 @@ async fn a_roll_that_has_lost_its_standby_waits_for_a_writable_one() -> Outcome 
     let sandbox = site(&[Shape::ReadOnlyStandbys]).await;
     tables(&sandbox).await?;
     let (file, nodes) = (config(&sandbox, "min_serving = 1"), sandbox.nodes());
-    let index = "CREATE INDEX total ON app.orders (total)";
-    let mut run =
-        Running::in_step(&file, &["apply", "--yes", "--method=rsu", "--accept=read-only-lifted", "-e", index]);
-    assert!(run.until("drained", 2));
+    let run = lifting_roll_at_drain(&file, 2);
     run.signal(Signal::SIGKILL);
     run.end();
     nodes[1].stop().await?;
