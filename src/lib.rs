@@ -31,6 +31,7 @@ pub mod report;
 pub mod run;
 mod server_error;
 pub mod sql;
+mod stored;
 mod text;
 mod upgrade;
 pub mod usage;

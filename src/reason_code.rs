@@ -64,7 +64,6 @@ reason_codes! {
     NoQuietMoment "no-quiet-moment",
     CannotRoll "cannot-roll",
     CollationLost "collation-lost",
-    StopwordsLost "stopwords-lost",
     ClusterHang "cluster-hang",
     ConnectedTables "connected-tables",
     IndexesLast "indexes-last",
@@ -87,11 +86,9 @@ reason_codes! {
     AppendMembers "append-members",
     /// The advice holds the whole migration for a column of a foreign key.
     ChangeTogether "change-together",
-    InstallCopyTool "install-copy-tool",
     MethodAuto "method-auto",
     Split "split",
     ToiInAWindow "toi-in-a-window",
-    UseCopyTool "pt-online-schema-change",
 }
 
 impl From<ReasonCode> for String {

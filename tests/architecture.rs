@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 #[rustfmt::skip]
 const CORE: &[&str] = &[
     "ddl", "dml", "event", "failure", "groups", "lint", "migration", "ordering", "plan", "quirk", "reason_code",
-    "report", "run", "server_error", "sql", "text", "upgrade", "usage", "verify", "wanted", "wsrep_status",
+    "report", "run", "server_error", "sql", "stored", "text", "upgrade", "usage", "verify", "wanted", "wsrep_status",
 ];
 
 /// Each ignorant of the others. All of them may read `config`'s types, `join`, `retry`, and speak through `wire`.
@@ -22,13 +22,13 @@ const TOP: &[&str] = &["cli", "engine"];
 
 /// The folders of `engine`, from the bottom up. Each may use those before it.
 const LAYERS: &[&str] =
-    &["runtime", "shadow_table", "pt_osc", "scratch", "usage", "planner", "apply", "migrate", "upgrade", "commands"];
+    &["runtime", "shadow_table", "scratch", "usage", "planner", "apply", "migrate", "upgrade", "commands"];
 
 /// The same for the parts of `engine/apply`.
 #[rustfmt::skip]
 const LAYERS_OF_APPLY: &[&str] = &[
     "safeguard", "nodes", "context", "session", "sender", "trigger_cache", "step", "backfill", "replay", "watch",
-    "shadow_table", "verify", "method", "lifecycle", "resume",
+    "shadow_table", "verify", "method", "earlier", "lifecycle", "resume",
 ];
 
 /// What a core room may not name.

@@ -59,9 +59,6 @@ pub use idle::{Client, Next, Proof, Rules};
 pub use kubernetes::{context_of, nodes_of};
 pub use view::{BalancerEntry, DownServer, NodeView, Route, Standing, Traffic, View};
 
-/// The earlier name of [`BalancerEntry`].
-pub type Place = BalancerEntry;
-
 /// Every address of every node, `IP:PORT`.
 type Addresses = BTreeMap<String, Vec<String>>;
 

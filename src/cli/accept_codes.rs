@@ -7,8 +7,8 @@ use crate::report::one_line;
 #[rustfmt::skip]
 pub(super) const CODES: &[&str] = &[
     "ascii-only", "audit-crash", "backup", "balancer-on-host", "beside-framework", "can-start", "cluster-hang",
-    "constraints-renamed", "conversion-window",
-    "copied-meanwhile", "copy-may-drop-rows", "data-loss", "disk-space", "drop-all", "dropped-column-unused",
+    "conversion-window",
+    "copied-meanwhile", "data-loss", "disk-space", "drop-all", "dropped-column-unused",
     "edited-file", "error-log", "foreign-key-gap", "generated-column-unused", "host-is-the-nodes", "insert-id-lost",
     "keep-client-values", "known-bad-versions",
     "large-write-set", "lock-released", "lost-commands", "new-column-unused", "new-member-unused",

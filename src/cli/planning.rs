@@ -101,8 +101,6 @@ pub(crate) enum MethodArg {
     Rsu,
     /// A second table is filled in chunks and swapped in, for ALTER TABLE; other statements as in auto.
     ShadowTable,
-    /// pt-online-schema-change of Percona Toolkit copies the table in chunks, for ALTER TABLE; other statements as in auto.
-    PtOsc,
 }
 
 impl From<MethodArg> for Override {
@@ -112,7 +110,6 @@ impl From<MethodArg> for Override {
             MethodArg::Toi => Self::Toi,
             MethodArg::Rsu => Self::Rsu,
             MethodArg::ShadowTable => Self::ShadowTable,
-            MethodArg::PtOsc => Self::PtOsc,
         }
     }
 }

@@ -181,10 +181,6 @@ impl Connector {
         &self.credentials.user
     }
 
-    pub(super) fn credentials(&self) -> &Credentials {
-        &self.credentials
-    }
-
     /// The node of this name.
     ///
     /// # Errors

@@ -87,6 +87,9 @@ pub enum ClusterError {
     /// A node's settings would keep a write from reaching all nodes. The text has the remedy.
     #[error("{0}")]
     NotReplicated(String),
+    /// A newer release has written into the journal.
+    #[error("{0}")]
+    NewerJournal(String),
     /// The cluster cannot be worked with: no nodes known, another product, discovery without result.
     #[error("{0}")]
     Unsupported(String),
@@ -252,7 +255,9 @@ impl From<ClusterError> for Failure {
     fn from(error: ClusterError) -> Self {
         let code = match error {
             ClusterError::Usage(_) => ExitCode::Usage,
-            ClusterError::WouldHang(_) | ClusterError::NotReplicated(_) => ExitCode::Refused,
+            ClusterError::WouldHang(_) | ClusterError::NotReplicated(_) | ClusterError::NewerJournal(_) => {
+                ExitCode::Refused
+            }
             _ => ExitCode::Unobservable,
         };
         let hint = error.hint();

@@ -30,12 +30,6 @@ pub struct Holder {
     /// Random for each acquisition, so that no other, even by the same process, is mistaken for this one.
     #[serde(default)]
     pub taking: String,
-    /// The holder acts on [`Requests`]. Earlier versions do not.
-    #[serde(default)]
-    pub takes_requests: bool,
-    /// The holder takes the lease back after another run has passed it. Earlier versions would stop.
-    #[serde(default)]
-    pub comes_back: bool,
 }
 
 impl Holder {
@@ -49,15 +43,7 @@ impl Holder {
             .map_or_else(|| "?".to_owned(), |user| user.name);
         // The hasher's keys come from the system's source of randomness, and differ from one to the next.
         let taking = format!("{:016x}", RandomState::new().build_hasher().finish());
-        Self {
-            user,
-            host,
-            pid,
-            place: process_identity(pid).unwrap_or_default(),
-            taking,
-            takes_requests: true,
-            comes_back: true,
-        }
+        Self { user, host, pid, place: process_identity(pid).unwrap_or_default(), taking }
     }
 
     /// Whether the process has certainly ended: it belongs to this boot and this name space, and is gone.
@@ -162,11 +148,9 @@ impl LeaseRow {
         self.run.is_none() || self.is_gone()
     }
 
-    /// Whether the holder waits at a checkpoint, and would come back after another run.
+    /// Whether the holder waits at a checkpoint. It takes the lease back after another run.
     pub(crate) fn can_be_overtaken(&self) -> bool {
-        self.waits.as_ref().is_some_and(|wait| wait.reason != Wait::FOR_NODE)
-            && !self.is_gone()
-            && self.holder.as_ref().is_some_and(|holder| holder.comes_back)
+        self.waits.as_ref().is_some_and(|wait| wait.reason != Wait::FOR_NODE) && !self.is_gone()
     }
 
     /// Describes the holder.

@@ -6,7 +6,6 @@
 mod accounts;
 mod agreement;
 mod check_indexes;
-mod client_file;
 mod compare_rows;
 mod connect;
 mod discover;

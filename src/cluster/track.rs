@@ -61,7 +61,7 @@ impl Journal {
         };
         let Some(row) = rows.first() else { return Ok((RunState::Unknown, None)) };
         let body: Option<String> = row.get("body")?;
-        Ok((row.get::<String>("state")?.as_str().into(), body.and_then(|body| serde_json::from_str(&body).ok())))
+        Ok((super::journal::known_word(row.get("state")?)?, body.and_then(|body| serde_json::from_str(&body).ok())))
     }
 
     /// Whether a run has ended, and has not yet written the last part of its record.

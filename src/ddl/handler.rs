@@ -95,17 +95,6 @@ fn spaced(statements: &str) -> String {
     if statements.is_empty() { String::new() } else { format!("{statements} ") }
 }
 
-/// The handlers that lose writes, as plans and triggers up to format 7 and those of pt-osc have them.
-pub(crate) mod unsafe_handler {
-    pub(crate) const MIRROR_HANDLER: &str = "DECLARE EXIT HANDLER FOR 1146 BEGIN END;";
-    pub(crate) const WATCH_HANDLER: &str = "DECLARE EXIT HANDLER FOR 1054, 1146 BEGIN END;";
-    pub(crate) const SWITCH_HANDLER: &str = "DECLARE EXIT HANDLER FOR 1146 SET galera_schema_old = FALSE;";
-    /// Not in pt-osc 3.2.1, whose triggers have no handler.
-    pub(crate) const PT_OSC_HANDLER: &str = "DECLARE CONTINUE HANDLER FOR 1146 begin end;";
-    /// Up to format 6, the beginning of the handler that repeats a mirror's write. It swallows an abort.
-    pub(crate) const OLD_RETRY_HANDLER_PREFIX: &str = "DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN SET STATEMENT";
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -133,13 +122,6 @@ mod tests {
             }
             if let Some((_, body)) = sql.split_once("FOR SQLEXCEPTION BEGIN ") {
                 assert!(body.starts_with("END") || body.starts_with("SET a"), "{sql}");
-            }
-            for old in [
-                unsafe_handler::MIRROR_HANDLER,
-                unsafe_handler::WATCH_HANDLER,
-                unsafe_handler::OLD_RETRY_HANDLER_PREFIX,
-            ] {
-                assert!(!sql.contains(old), "{sql}");
             }
         }
     }

@@ -142,13 +142,8 @@ impl Refusal {
         Self { code: ReasonCode::DoesNotFit, text: text.into(), span: span.into(), foreign: None }
     }
 
-    /// The earlier name of [`Self::does_not_fit`].
-    pub fn fit(span: impl Into<Option<Span>>, text: impl Into<String>) -> Self {
-        Self::does_not_fit(span, text)
-    }
-
     /// The server cannot read it.
     pub fn syntax(span: impl Into<Option<Span>>, text: impl Into<String>) -> Self {
-        Self { code: ReasonCode::Syntax, ..Self::fit(span, text) }
+        Self { code: ReasonCode::Syntax, ..Self::does_not_fit(span, text) }
     }
 }

@@ -43,8 +43,6 @@ pub use rewrite::keep_dropped::{Kept, Label, Term, moment, purged, restored};
 pub(crate) use rewrite::keep_dropped::{
     keep_column, keep_table, key_and_check_clauses, restore_foreign_keys_sql, restore_indexes_sql,
 };
-pub(crate) use rewrite::shadow_column::{SHADOW_COLUMN_PREFIX, shadow_columns};
-pub use rewrite::shadow_column::{ShadowColumns, Shadowed};
 pub use rewrite::split_alter::{SplitPart, split};
 pub use time_zone::ZoneUse;
 pub(crate) use time_zone::{has_fixed_moment, is_computed_in_zone, zone_use};

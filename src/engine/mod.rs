@@ -1,6 +1,6 @@
 //! Does the I/O for the state machines: carries out their effects on nodes, balancers and the journal, and owns timeouts and signals.
 //!
-//! Its folders are layers, and each uses only those before it: `runtime`, `shadow_table`, `pt_osc`, `scratch`, `usage`,
+//! Its folders are layers, and each uses only those before it: `runtime`, `shadow_table`, `scratch`, `usage`,
 //! `planner`, `apply`, then `migrate`, `upgrade` and `commands`.
 //!
 //! [`apply()`] runs a plan, [`take_over`] one that stopped half-way. Both interpret the
@@ -13,7 +13,6 @@ mod apply;
 pub mod commands;
 pub mod migrate;
 pub mod planner;
-pub(crate) mod pt_osc;
 pub mod runtime;
 pub(crate) mod scratch;
 pub(crate) mod shadow_table;

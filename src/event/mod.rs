@@ -109,9 +109,6 @@ pub enum Event {
         direction: Direction,
         /// What was sent.
         sql: String,
-        /// A tool copies the table, and the node serves meanwhile.
-        #[serde(skip_serializing_if = "std::ops::Not::not")]
-        copy: bool,
     },
     /// How far it is.
     DdlProgress {
@@ -136,9 +133,6 @@ pub enum Event {
         error: Option<String>,
         /// Rows that were copied; above 0 it was a copy.
         affected_rows: u64,
-        /// A tool has copied the table, and the node served meanwhile.
-        #[serde(skip_serializing_if = "std::ops::Not::not")]
-        copy: bool,
     },
     /// Write sets wait to be applied.
     CatchUpProgress { node: String, queue: u64 },

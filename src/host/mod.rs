@@ -10,6 +10,5 @@ mod shell;
 mod template;
 
 pub(crate) use command::{Finished, Outcome, Output};
-pub(crate) use lines::each_line;
 pub(crate) use shell::Shell;
 pub(crate) use template::{Template, Values, quote};

@@ -90,7 +90,6 @@ fn method_sentence(plan: &Plan, unit: &Unit<'_>) -> Option<String> {
     }
     let methods = [
         (Method::ShadowTable, "makes the change in a shadow table, while writes go on"),
-        (Method::ShadowColumn, "makes the change in a shadow column, while writes go on"),
         (Method::Rsu, "rolls it node by node, while writes go on"),
         (Method::Rows, "fills the rows in chunks, while writes go on"),
         (Method::Toi, "keeps the wait within `max_stall`, on all nodes at once"),

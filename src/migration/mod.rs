@@ -58,9 +58,6 @@ pub(crate) use history_system::other_system_per_file;
 pub(crate) use other_languages::is_migration;
 pub use other_languages::{Program, program};
 
-/// The earlier name of [`HistoryFile`].
-pub type Step = HistoryFile;
-
 /// Which way a statement belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Direction {

@@ -59,7 +59,7 @@ pub(crate) fn note_batch_starts(
 pub(crate) fn batch_lengths(plan: &Plan) -> Vec<usize> {
     let mut lengths = vec![0; plan.passes.len()];
     // A batch has no step between its statements in which to create triggers or repeat a backfill.
-    if plan.statements.iter().any(|statement| !statement.watches.is_empty() || !statement.sweeps.is_empty()) {
+    if plan.statements.iter().any(|statement| !statement.watches.is_empty()) {
         return lengths;
     }
     let toi_passes = plan.passes.iter().enumerate().filter(|(_, pass)| pass.method == Method::Toi);

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::facts::TableName;
-use super::{LateCheck, ShadowTable, StallModel, TableCopy};
+use super::{GuardObject, RetiredCopy, RetiredMethod, ShadowTable, StallModel};
 use crate::ddl;
 use crate::dml::{Chunks, Routine};
 
@@ -17,43 +17,34 @@ pub enum Method {
     Toi,
     /// Rolling Schema Upgrade: node by node, out of the load balancer.
     Rsu,
-    /// A column is filled beside the old one, and takes its name everywhere at once.
-    #[serde(rename = "NEW-COLUMN")]
-    ShadowColumn,
     /// A second table is filled beside the old one, and takes its name everywhere at once.
     #[serde(rename = "SHADOW-TABLE")]
     ShadowTable,
-    /// Percona Toolkit's pt-online-schema-change copies the table, and the run swaps the copy in.
-    #[serde(rename = "PT-OSC")]
-    PtOsc,
     /// Rows change on one node in service, in transactions that run exactly once.
     Rows,
     /// There is no acceptable way under the policy.
     Refuse,
+    /// Only in what earlier releases have stored.
+    #[serde(untagged)]
+    Retired(RetiredMethod),
 }
 
 impl Method {
-    /// The method's name in text for people.
-    pub(crate) fn label(self) -> &'static str {
-        if self == Self::ShadowColumn { "SHADOW-COLUMN" } else { self.name() }
-    }
-
-    /// The method's name in JSON and in the basis of a saved plan.
+    /// The method's name, for people and in JSON.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Toi => "TOI",
             Self::Rsu => "RSU",
-            Self::ShadowColumn => "NEW-COLUMN",
             Self::ShadowTable => "SHADOW-TABLE",
-            Self::PtOsc => "PT-OSC",
             Self::Rows => "ROWS",
             Self::Refuse => "REFUSE",
+            Self::Retired(method) => method.name(),
         }
     }
 
     /// Whether the method copies rows online, and then swaps the copy in with one statement.
     pub(crate) const fn swaps(self) -> bool {
-        matches!(self, Self::ShadowColumn | Self::ShadowTable | Self::PtOsc)
+        matches!(self, Self::ShadowTable | Self::Retired(_))
     }
 }
 
@@ -73,26 +64,19 @@ pub enum Execution {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         guards: Option<TableGuards>,
     },
-    #[serde(rename = "NEW-COLUMN")]
-    ShadowColumn {
-        #[serde(rename = "new_column")]
-        shadow_column: Box<ShadowColumn>,
-    },
     #[serde(rename = "SHADOW-TABLE")]
     ShadowTable {
         /// All tables that one RENAME swaps in. Of the statements that share that swap, only the first lists them.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         shadow_tables: Vec<ShadowTable>,
     },
-    #[serde(rename = "PT-OSC")]
-    PtOsc {
-        copy: TableCopy,
-    },
     Rows {
         #[serde(default)]
         rows: Box<RowWork>,
     },
     Refuse,
+    #[serde(untagged)]
+    Retired(Box<RetiredCopy>),
 }
 
 /// A temporary `slave_type_conversions` on all nodes, without which rows could not cross between the schemas.
@@ -126,43 +110,6 @@ pub struct TableGuards {
     /// The triggers reject every write, and the nodes' rows are compared behind them before the first node changes.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub fence: bool,
-}
-
-/// A temporary trigger or helper table that the run creates.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct GuardObject {
-    pub database: String,
-    pub name: String,
-    /// The CREATE statement, which also works if the object exists.
-    pub create: String,
-}
-
-/// The SQL that changes columns by shadow columns: add them, backfill them, swap the names, drop the old ones.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ShadowColumn {
-    pub table: TableName,
-    /// The first changed column. All are added and swapped together, so its position relative to `hidden` shows a node's progress.
-    pub column: String,
-    /// The hidden column beside `column`. It is the new column until the names are swapped, and the old one afterwards.
-    pub hidden: String,
-    /// The statement that adds the hidden columns.
-    pub add: String,
-    /// The triggers that keep the hidden columns in sync with the originals.
-    pub triggers: Vec<GuardObject>,
-    /// The backfill: an UPDATE of the rows whose hidden columns are out of sync.
-    pub fill: String,
-    /// How the backfill is chunked.
-    pub parts: Chunks,
-    /// The statement that swaps the names of the old and the new columns.
-    pub swap: String,
-    /// The statement that drops the hidden columns.
-    pub drop: String,
-    /// Row checks for values that only ALTER TABLE is known to convert. They run before the backfill, and before the swap.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub irregular: Vec<LateCheck>,
-    /// The row check before the swap, for rows whose hidden columns differ from what ALTER TABLE would store.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub proof: Option<LateCheck>,
 }
 
 /// How a statement that changes rows is run.
@@ -225,10 +172,5 @@ impl RowWork {
     /// COMMIT, or is too large for one write set.
     pub(crate) fn commits_itself(&self) -> bool {
         self.routine.as_ref().is_some_and(|routine| routine.commits || self.large && self.transaction.is_none())
-    }
-
-    /// A row change that runs in chunks, each in its own transaction.
-    pub(crate) fn in_chunks(unit: usize, parts: Chunks) -> Self {
-        Self { unit, parts: Some(parts), ..Self::default() }
     }
 }

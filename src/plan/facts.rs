@@ -429,17 +429,6 @@ impl TableFacts {
     }
 }
 
-/// The additional facts that the preflight needs for a plan with pt-osc.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct CopyFacts {
-    /// The version of the copying tool on this machine.
-    pub tool: Seen<String>,
-    /// The present facts of the tables.
-    pub tables: BTreeMap<TableName, TableFacts>,
-    /// Tables that look as if an earlier copy had left them behind, by the table that they would be copies of.
-    pub leftovers: BTreeMap<TableName, Vec<String>>,
-}
-
 /// A definer of triggers, views, routines or events: one of this program's accounts, or one that does not exist.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Definer {

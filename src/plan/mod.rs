@@ -10,6 +10,7 @@ mod estimate;
 mod execution;
 pub mod facts;
 pub mod files;
+mod guard_object;
 pub mod known_problems;
 mod method;
 mod new_tables;
@@ -19,11 +20,11 @@ mod policy;
 mod privileges;
 mod quorum;
 mod redact;
+mod retired;
 mod revert;
 mod rewrite;
 pub(crate) mod roll_order;
 mod row_checks;
-mod saved;
 pub(crate) mod script;
 mod seal;
 pub(crate) mod setup_notes;
@@ -65,21 +66,19 @@ pub(crate) use estimate::send_window::SendWindow;
 pub use estimate::stall_model::StallModel;
 pub use estimate::work::{Job, WorkKind};
 pub(crate) use estimate::write_set::{MIN_CHUNK_ROWS, RowBytes, max_unchunked_rows};
-pub(crate) use estimate::{COPY_STALL_SECONDS, copy_seconds, roll_seconds};
-pub use execution::{ConversionWindow, Execution, GuardObject, KeyFence, Method, RowWork, ShadowColumn, TableGuards};
+pub(crate) use estimate::{COPY_STALL_SECONDS, roll_seconds};
+pub use execution::{ConversionWindow, Execution, KeyFence, Method, RowWork, TableGuards};
+pub use guard_object::GuardObject;
 pub(crate) use method::advice::drop_refused_advice;
 pub use method::alternatives::alternatives;
 pub use method::connections::Connections;
 pub(crate) use method::connections::Hang;
-pub(crate) use method::copy::session::sql_mode_objection;
 pub(crate) use method::copy::shape;
 pub(crate) use method::copy::values::Values;
 pub(crate) use method::decide::ROLL_UNSAFE;
 pub(crate) use method::decide::WRITE_STALL;
 pub use method::decide::{Decision, Question, Rolling, decide};
 pub use method::passes::passes;
-pub use method::pt_osc::TableCopy;
-pub(crate) use method::pt_osc::{COPY_TOOL, table_copy};
 pub(crate) use method::rejected_writes::{is_rejected_write, rejecting_table};
 pub(crate) use method::temporary_names::{
     GUARD_PREFIX, OLD_TABLE_PREFIX, OWN_SESSION_VARIABLE, SHADOW_TABLE_PREFIX, SWAP_BACK_TABLE_PREFIX, TriggerKind,
@@ -93,6 +92,8 @@ pub(crate) use privileges::grants::like;
 pub(crate) use privileges::own_definer::note_implicit_definer;
 pub use privileges::{Level, Need, Right, When, needs};
 pub(crate) use quorum::stays_primary;
+pub(crate) use retired::SHADOW_COLUMN_PREFIX;
+pub use retired::{HiddenColumn, RetiredCopy, RetiredMethod};
 pub(crate) use revert::{PARTIAL_REVERT, REVERT_TEXT_NAME, Revert, definitions_left_by};
 pub(crate) use rewrite::create_select::may_insert_rows;
 pub use rewrite::keep_dropped::{Keeping, keep};
@@ -100,10 +101,10 @@ pub use roll_order::Failover;
 pub(crate) use row_checks::deferred::defer_row_checks;
 pub(crate) use row_checks::forbids_duplicates;
 pub use row_checks::{DataCheck, LateCheck, Parent, RowsMet, data_checks};
-pub(crate) use saved::{Difference, REPLANNED, SavedPlan};
 pub use script::line::{Route, ScriptLine};
 pub use script::sent::SentSql;
 pub use seal::FORMAT;
+pub(crate) use seal::seal_of;
 pub use shadow_table::inflow::Inflow;
 pub use shadow_table::revertible_swap::{OldTable, RevertibleSwap, SwapBack, SwapId};
 pub(crate) use shadow_table::swaps::FOREIGN_KEY_GAP;
@@ -111,19 +112,20 @@ pub use shadow_table::{
     AlterStep, KeyNames, KeyStage, Keyless, LateIndexes, Link, Mirror, RangeProof, RowCopy, ShadowLink, ShadowTable,
     with_row_variables,
 };
+pub(crate) use shadow_table::{FITS_VARIABLE, idle_without_shadow};
 pub use situation::Situation;
 pub(crate) use steps::{CopyStage, CopyStep, NewIndexes, PassStep};
 pub use types::{
     Basis, Cascade, Deletion, Dependent, Destroyed, Earlier, EarlierFill, Estimate, FencedSource, Idempotence, Keeps,
     LeftTable, OldText, Override, Pass, Plan, PlannedStatement, Replay, ReplayedColumn, ReplayedUpdate, ScratchResult,
-    ServerChoice, SessionStep, Split, SplitStatement, StatementEffect, StatementSource, Sweep, Watch, Writer,
+    ServerChoice, SessionStep, Split, SplitStatement, StatementEffect, StatementSource, Watch, Writer,
 };
 pub use watch::WantedWatch;
 pub use watch::late::LateWatch;
 pub(crate) use watch::late_planning::{WITHOUT_FOREIGN_KEY_CHECKS, defer_null_checks, drop_accepted_orphan_checks};
 pub(crate) use watch::{
-    COPIED_MEANWHILE, KEEP_CLIENT_VALUES, LOCK_RELEASED, RECOMPUTE_VALUES, RecordTable, SourceCheck, UNFENCED_ENDING,
-    WRITTEN_KEYS_TABLE, WatchRecord,
+    COPIED_MEANWHILE, KEEP_CLIENT_VALUES, LOCK_RELEASED, RECOMPUTE_VALUES, RecordTable, SourceCheck,
+    WRITTEN_KEYS_TABLE, WatchRecord, reject, reject_only_handlers,
 };
 
 #[cfg(test)]

@@ -50,25 +50,18 @@ pub enum Strategy {
     Rsu,
     /// RSU, with guard triggers that enforce its conditions.
     Guards,
-    /// By shadow columns, which are backfilled beside the old ones.
-    #[serde(rename = "new-column")]
-    ShadowColumn,
     /// Through a shadow table, which is backfilled beside the old one.
     ShadowTable,
-    /// By a table copy with pt-online-schema-change.
-    PtOsc,
 }
 
 impl Strategy {
     /// The names of the strategies in the configuration.
-    pub const NAMES: [(&'static str, Self); 7] = [
+    pub const NAMES: [(&'static str, Self); 5] = [
         ("toi", Self::Toi),
         ("split", Self::Split),
         ("rsu", Self::Rsu),
         ("guards", Self::Guards),
-        ("new-column", Self::ShadowColumn),
         ("shadow-table", Self::ShadowTable),
-        ("pt-osc", Self::PtOsc),
     ];
 
     pub fn name(self) -> &'static str {
@@ -127,9 +120,7 @@ pub struct Policy {
 
 impl Policy {
     pub fn allows(&self, way: Strategy) -> bool {
-        // Sites forbid `pt-osc` to forbid table copies, whichever program makes them.
-        let is_copy_forbidden = way == Strategy::ShadowTable && self.forbid.contains(&Strategy::PtOsc);
-        !self.forbid.contains(&way) && !is_copy_forbidden
+        !self.forbid.contains(&way)
     }
 
     /// The policy's settings as name and text, so that a change to them can be detected.

@@ -27,8 +27,7 @@ impl Plan {
                 way.sql.iter_mut().for_each(hide);
             }
             statement.destroys.iter_mut().filter_map(|destroyed| destroyed.loss.keep.as_mut()).for_each(hide);
-            // The copy request and the split repeat the statement's clauses, secrets included.
-            forget_clauses(&mut statement.execution);
+            // The split repeats the statement's clauses, secrets included.
             statement.split = None;
         }
         for statement in &mut plan.statements {
@@ -59,7 +58,6 @@ impl Plan {
             for destroyed in &mut statement.destroys {
                 destroyed.loss.keep = None;
             }
-            forget_clauses(&mut statement.execution);
             if let Some(way) = &mut statement.rollback {
                 way.sql = None;
             }
@@ -93,14 +91,6 @@ impl Plan {
 
     fn hide_basis(&mut self) {
         self.basis.iter_mut().flat_map(|basis| basis.parts.values_mut()).for_each(hide);
-    }
-}
-
-/// Removes the clauses and queries from a request to pt-osc. Cleaning up after the copy needs neither.
-fn forget_clauses(execution: &mut Execution) {
-    if let Execution::PtOsc { copy } = execution {
-        copy.alter.clear();
-        copy.guards.clear();
     }
 }
 

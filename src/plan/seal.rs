@@ -8,7 +8,7 @@ use super::{Basis, Plan};
 use crate::sql::without_secrets;
 
 /// The version of the storage format of plans and the journal. `fixtures/releases` has a recording of each earlier one.
-pub const FORMAT: u32 = 9;
+pub const FORMAT: u32 = 10;
 
 impl Basis {
     fn of(parts: impl IntoIterator<Item = (String, String)>) -> Self {
@@ -74,7 +74,7 @@ impl Plan {
 }
 
 /// The SHA-256 of a plan's JSON, in which the seal itself is empty.
-pub(super) fn seal_of(mut plan: Value) -> String {
+pub(crate) fn seal_of(mut plan: Value) -> String {
     if let Some(hash) = plan.pointer_mut("/basis/hash") {
         *hash = Value::from("");
     }
@@ -84,7 +84,8 @@ pub(super) fn seal_of(mut plan: Value) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::{Policy, Rates, SavedPlan};
+    use crate::plan::{Policy, Rates};
+    use crate::stored::SavedPlan;
 
     fn basis(parts: &[(&str, &str)]) -> Basis {
         Basis::of(parts.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())))

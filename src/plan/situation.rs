@@ -39,8 +39,6 @@ pub struct Situation<'a> {
     pub obstacles: &'a BTreeMap<usize, Vec<Reason>>,
     /// By statement number: existing rows that fit only one of the two schemas. They rule out RSU, but no other method.
     pub misfits: &'a BTreeMap<usize, Reason>,
-    /// pt-online-schema-change is installed.
-    pub copies: bool,
     /// The journal's database, which also holds the run's helper tables.
     pub home: &'a str,
     /// By statement: why no trigger may be made on its table.
@@ -73,7 +71,6 @@ impl<'a> Situation<'a> {
             memory: None,
             obstacles: &NO_OBSTACLES,
             misfits: &NO_REASONS,
-            copies: false,
             home,
             unguardable: &NO_REASONS,
             no_triggers: &NO_TABLES,

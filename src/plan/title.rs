@@ -12,8 +12,7 @@ impl Plan {
         let dialect = self.dialect();
         let mut parts: Vec<(String, usize)> = Vec::new();
         for statement in sent() {
-            // Use the user's SQL where `execute` is not one plain statement, as for pt-osc and shadow columns.
-            let own = statement.method().swaps() || statement.execute.trim().is_empty();
+            let own = statement.execute.trim().is_empty();
             let sent = if own { &statement.source.sql } else { &statement.execute };
             let tree = crate::ddl::parse(sent, dialect);
             let (kind, object) = if tree.kind == Kind::Dml {

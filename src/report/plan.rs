@@ -361,7 +361,7 @@ fn server_does(statement: &PlannedStatement, detail: Detail) -> String {
 fn method_label(statement: &PlannedStatement) -> &'static str {
     match statement.method() {
         method if method != Method::Refuse && !statement.touches_cluster() => "-",
-        method => method.label(),
+        method => method.name(),
     }
 }
 
@@ -494,7 +494,7 @@ fn write_explanation(page: &mut String, statement: &PlannedStatement, style: Sty
     let mixes = match statement.method() {
         Method::Rsu | Method::Refuse => true,
         Method::Toi => statement.rsu.verdict == ddl::Verdict::Unsafe,
-        Method::ShadowColumn | Method::ShadowTable | Method::PtOsc | Method::Rows => false,
+        Method::ShadowTable | Method::Retired(_) | Method::Rows => false,
     };
     if mixes {
         for condition in &statement.rsu.conditions {
@@ -519,9 +519,9 @@ fn write_explanation(page: &mut String, statement: &PlannedStatement, style: Sty
         item(page, style, "rollback", "", &text);
     }
     let sent = statement.rehearsal.spelling.as_ref().unwrap_or(&statement.execute);
-    if matches!(statement.method(), Method::ShadowColumn | Method::ShadowTable) {
+    if statement.method().swaps() {
         item(page, style, "sends", "", "Several statements. `schema apply --dry-run --format sql` prints them.");
-    } else if *sent != statement.source.sql && !matches!(statement.method(), Method::Refuse | Method::PtOsc) {
+    } else if *sent != statement.source.sql && statement.method() != Method::Refuse {
         item(page, style, "sends", "", sent.trim());
     }
     page.push('\n');

@@ -249,7 +249,7 @@ fn the_events_of_a_run() {
             gated: true,
         },
         Event::Retry { node: node(), statement: 2, text: "Something held the statement up.".into() },
-        Event::DdlStarted { node: node(), statement: 2, direction: run::Direction::Forward, sql: sql(), copy: false },
+        Event::DdlStarted { node: node(), statement: 2, direction: run::Direction::Forward, sql: sql() },
         Event::DdlProgress {
             node: node(),
             statement: 2,
@@ -258,7 +258,7 @@ fn the_events_of_a_run() {
             percent: 50.0,
             seconds: 9.0,
         },
-        Event::DdlFinished { node: node(), statement: 2, seconds: 18.0, error: None, affected_rows: 7, copy: false },
+        Event::DdlFinished { node: node(), statement: 2, seconds: 18.0, error: None, affected_rows: 7 },
         Event::CatchUpProgress { node: node(), queue: 12 },
         Event::CaughtUp { node: node(), seconds: 0.5, queue: 12 },
         Event::Admitted { node: node(), seconds: 0.1 },

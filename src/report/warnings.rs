@@ -31,7 +31,6 @@ const NOTICED_BY_CLIENTS: &[ReasonCode] = &[
     ReasonCode::SendWindow,
     ReasonCode::CannotRoll,
     ReasonCode::CollationLost,
-    ReasonCode::StopwordsLost,
     ReasonCode::ClusterHang,
     ReasonCode::DefinerMustStay,
     ReasonCode::HistogramsLost,

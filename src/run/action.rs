@@ -57,7 +57,7 @@ pub enum Action {
     SendBatch { passes: usize },
     /// Finds out how many passes of a batch have run. Changes nothing.
     CountBatch { passes: usize },
-    /// Fills the copy (a pt-osc table or shadow columns), and checks that it is complete and in sync.
+    /// Fills the copy, and checks that it is complete and in sync.
     Copy,
     /// Swaps the table and its copy on the whole cluster, in one statement.
     Swap,

@@ -24,8 +24,6 @@ pub enum RunKind {
     Record,
     /// `schema purge` of old tables that were kept for a swap back.
     Purge,
-    /// A kind that a later release wrote into the journal.
-    Other,
 }
 
 impl RunKind {
@@ -69,8 +67,6 @@ pub enum RunState {
     Forgotten,
     /// The run's process died, and left nothing to do. Only reports use this state; the journal still has `running`.
     CutOff,
-    /// A state that a later release wrote into the journal.
-    Other,
 }
 
 impl RunState {
@@ -104,20 +100,6 @@ impl fmt::Display for RunState {
     }
 }
 
-/// Parses a kind as the journal stores it.
-impl From<&str> for RunKind {
-    fn from(word: &str) -> Self {
-        serde_json::from_value(word.into()).unwrap_or(Self::Other)
-    }
-}
-
-/// Parses a state as the journal stores it.
-impl From<&str> for RunState {
-    fn from(word: &str) -> Self {
-        serde_json::from_value(word.into()).unwrap_or(Self::Other)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -125,11 +107,10 @@ mod tests {
     #[test]
     fn the_words_are_those_that_journals_hold() {
         for word in ["apply", "upgrade", "balancer-check", "lock", "migrate", "calibrate"] {
-            assert_eq!(RunKind::from(word).to_string(), word);
+            assert_eq!(serde_json::from_value::<RunKind>(word.into()).unwrap().to_string(), word);
         }
         for word in "running stopped unknown done rolled_back refused unobservable undone failed forgotten".split(' ') {
-            assert_eq!(RunState::from(word).to_string(), word);
+            assert_eq!(serde_json::from_value::<RunState>(word.into()).unwrap().to_string(), word);
         }
-        assert!(!RunKind::NEEDING_NO_RECOVERY.contains(&RunKind::from("of-tomorrow")), "an unknown run must be ended");
     }
 }

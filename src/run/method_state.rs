@@ -10,7 +10,7 @@ use crate::plan::Method;
 pub enum MethodState {
     Toi(Toi),
     Rsu(Rsu),
-    /// A copy of a table or of columns, and a swap.
+    /// A copy of a table, and a swap.
     Copy(Copying),
     Rows(Rows),
 }
@@ -64,7 +64,7 @@ impl MethodState {
     pub(super) fn new(method: Option<Method>) -> Self {
         match method {
             Some(Method::Rsu) => Self::Rsu(Rsu::default()),
-            Some(Method::ShadowColumn | Method::ShadowTable | Method::PtOsc) => Self::Copy(Copying::default()),
+            Some(Method::ShadowTable | Method::Retired(_)) => Self::Copy(Copying::default()),
             Some(Method::Rows) => Self::Rows(Rows::default()),
             Some(Method::Toi | Method::Refuse) | None => Self::Toi(Toi::default()),
         }
@@ -95,7 +95,7 @@ impl MethodState {
         if let Self::Rsu(rsu) = self { rsu.guards } else { Extent::Nothing }
     }
 
-    /// How much of a table copy or of shadow columns exists.
+    /// How much of a table copy exists.
     pub fn copy(self) -> Extent {
         if let Self::Copy(copying) = self { copying.copy } else { Extent::Nothing }
     }

@@ -58,6 +58,4 @@ pub use statement_state::{StatementResult, StatementState};
 pub use summary::Measured;
 pub use tally::Tally;
 
-/// The earlier name of [`Rotation`].
-pub type Place = Rotation;
 pub(crate) use summary::RunSummary;

@@ -118,7 +118,11 @@ mod tests {
             ),
             (Method::Rsu, "window", MethodState::Rsu(Rsu { window: Extent::Part, ..Rsu::default() })),
             (Method::Rsu, "guards", MethodState::Rsu(Rsu { guards: Extent::Part, ..Rsu::default() })),
-            (Method::PtOsc, "copy sent toi_unsure", MethodState::Copy(Copying { copy: Extent::Part, swap: unheard })),
+            (
+                Method::ShadowTable,
+                "copy sent toi_unsure",
+                MethodState::Copy(Copying { copy: Extent::Part, swap: unheard }),
+            ),
             (Method::Rows, "sent", MethodState::Rows(Rows { begun: true, next: None })),
         ] {
             let pass = RunPass {

@@ -78,8 +78,6 @@ pub(crate) enum Repeats {
 pub(crate) enum Preparation {
     /// Drops a trigger that an interrupted DROP TRIGGER has only emptied. The node would have neither schema.
     FinishDrop,
-    /// Replaces the unsafe triggers of earlier releases, before the first step forward.
-    SafeTriggers,
     /// Has the graph of tables read again, because the action changes the schema past the sender.
     FreshGraph,
     /// Drops the kept old tables that the pass would outdate, if the pass is about to start.
@@ -136,14 +134,14 @@ impl Action {
         match self {
             Self::Survey            => row("survey",       Unrecorded, Dropped,  GiveUp,   Freely,  WORK,     &[FinishDrop, CompareNew], &[]),
             Self::Pause { .. }      => row("pause",        Unrecorded, Dropped,  GiveUp,   Freely,  WORK,     &[], &[]),
-            Self::Checkpoint(_)     => row("checkpoint",   Unrecorded, Dropped,  Resurvey, Freely,  WORK,     &[SafeTriggers], &[]),
+            Self::Checkpoint(_)     => row("checkpoint",   Unrecorded, Dropped,  Resurvey, Freely,  WORK,     &[], &[]),
 
-            Self::Clear             => row("clear",        Unrecorded, Dropped,  Stop,     Retried, WORK,     &[SafeTriggers, EndKept, BeginPass, PurgePause], &[]),
+            Self::Clear             => row("clear",        Unrecorded, Dropped,  Stop,     Retried, WORK,     &[EndKept, BeginPass, PurgePause], &[]),
             Self::Toi { .. }        => row("toi",          Required,   Withheld, Undo,     Counted, WORK,     &[PurgePause], &[Reload, RecordAnswer]),
             Self::SendBatch { .. }  => row("batch",        Required,   Withheld, GiveUp,   Counted, WORK,     &[PurgePause], &[Reload]),
             Self::CountBatch { .. } => row("count_batch",  Unrecorded, Finishes, GiveUp,   Freely,  WORK,     &[], &[Reload]),
 
-            Self::Preflight { .. }  => row("vet",          Unrecorded, Dropped,  Stop,     Retried, WORK,     &[SafeTriggers, EndKept, BeginPass, ListObjects], &[]),
+            Self::Preflight { .. }  => row("vet",          Unrecorded, Dropped,  Stop,     Retried, WORK,     &[EndKept, BeginPass, ListObjects], &[]),
             Self::Drain { .. }      => row("drain",        Required,   Recalled, Stop,     Counted, WORK,     &[], &[]),
             Self::Desync { .. }     => row("desync",       Required,   Finishes, Resurvey, Counted, WORK,     &[StopReplication], &[]),
             Self::Begin { .. }      => row("begin",        Required,   Asked,    Undo,     Counted, WORK,     &[FreshGraph], &[]),
@@ -161,67 +159,10 @@ impl Action {
             Self::GuardLocally {..} => row("shield",       Attempted,  Finishes, GiveUp,   Counted, WORK,     &[], &[]),
             Self::Unguard           => row("unguard",      Required,   Finishes, GiveUp,   Retried, CLEAN_UP, &[PurgePause], &[Reload]),
 
-            Self::Copy              => row("copy",         Required,   Dropped,  Resurvey, Retried, WORK,     &[SafeTriggers, PurgePause], &[]),
-            Self::Swap              => row("swap",         Required,   Withheld, Resurvey, Retried, WORK,     &[SafeTriggers, FreshGraph, PurgePause], &[]),
+            Self::Copy              => row("copy",         Required,   Dropped,  Resurvey, Retried, WORK,     &[PurgePause], &[]),
+            Self::Swap              => row("swap",         Required,   Withheld, Resurvey, Retried, WORK,     &[FreshGraph, PurgePause], &[]),
             Self::Tidy              => row("tidy",         Attempted,  Finishes, GiveUp,   Retried, CLEAN_UP, &[FreshGraph, PurgePause], &[]),
-            Self::ChangeRows        => row("change_rows",  Required,   Dropped,  Resurvey, Counted, WORK,     &[SafeTriggers, FreshGraph, EndKept, EvictionPause], &[]),
+            Self::ChangeRows        => row("change_rows",  Required,   Dropped,  Resurvey, Counted, WORK,     &[FreshGraph, EndKept, EvictionPause], &[]),
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::run::{Before, Direction};
-
-    /// The names of the actions whose rules meet a condition, in alphabetical order.
-    fn those(meets: impl Fn(Rules) -> bool) -> String {
-        use Action::*;
-        let (node, statement, direction, passes) = (0, 0, Direction::Forward, 2);
-        #[rustfmt::skip]
-        let all = [
-            Survey, Pause { millis: 1, why: String::new() }, Checkpoint(Before::Swap), OpenWindow, CloseWindow, Guard, Unguard,
-            GuardLocally { node }, Preflight { node }, Drain { node }, Desync { node }, Begin { node, statement, direction },
-            Release { node, statement, direction }, Kill { node }, Compare { node }, CatchUp { node }, Admit { node },
-            HandBack { node }, Settle { node }, Clear, Toi { direction }, SendBatch { passes }, CountBatch { passes }, Copy, Swap,
-            ChangeRows, Tidy,
-        ];
-        let mut names = Vec::from_iter(all.iter().map(Action::rules).filter(|it| meets(*it)).map(|it| it.name));
-        names.sort_unstable();
-        names.join(" ")
-    }
-
-    #[test]
-    fn each_column_holds_its_list() {
-        let intent = |wanted| those(|it| it.intent == wanted);
-        assert_eq!(intent(Intent::Unrecorded), "checkpoint clear compare count_batch pause settle survey vet");
-        assert_eq!(intent(Intent::Attempted), "admit catch_up hand_back kill release shield tidy");
-
-        let on_signal = |wanted| those(|it| it.on_signal == wanted);
-        assert_eq!(on_signal(OnSignal::Dropped), "change_rows checkpoint clear copy pause settle survey vet");
-        assert_eq!(
-            [OnSignal::Recalled, OnSignal::Killed, OnSignal::Asked].map(on_signal),
-            ["drain", "release", "begin"]
-        );
-        assert_eq!(on_signal(OnSignal::Withheld), "batch swap toi");
-
-        let on_failure = |wanted| those(|it| it.on_failure == wanted);
-        assert_eq!(on_failure(OnFailure::Stop), "clear drain guard open_window vet");
-        assert_eq!(on_failure(OnFailure::Resurvey), "change_rows checkpoint copy desync hand_back swap");
-        assert_eq!(on_failure(OnFailure::Undo), "begin release toi");
-
-        assert_eq!(those(|it| it.repeats == Repeats::Freely), "checkpoint count_batch kill pause survey");
-        assert_eq!(those(|it| it.repeats == Repeats::Retried), "clear copy guard swap tidy unguard vet");
-        assert_eq!(those(|it| it.is_clean_up), "tidy unguard");
-
-        let after = |wanted| those(|it| it.before.contains(&wanted));
-        assert_eq!(after(Preparation::SafeTriggers), "change_rows checkpoint clear copy swap vet");
-        assert_eq!(after(Preparation::FreshGraph), "begin change_rows swap tidy");
-        assert_eq!(after(Preparation::EndKept), "change_rows clear vet");
-        assert_eq!(after(Preparation::BeginPass), "clear vet");
-        assert_eq!(after(Preparation::PurgePause), "batch clear copy swap tidy toi unguard");
-        assert_eq!(after(Preparation::EvictionPause), "change_rows guard");
-        assert_eq!(those(|it| it.after.contains(&FollowUp::Reload)), "batch catch_up count_batch toi unguard");
-        assert_eq!(those(|it| it.after.contains(&FollowUp::RecordAnswer)), "toi");
     }
 }

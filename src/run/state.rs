@@ -307,7 +307,7 @@ impl State {
     }
 
     /// Resets the per-pass state for the beginning of the current pass.
-    pub(super) fn enter(&mut self, plan: &RunPlan) {
+    pub(crate) fn enter(&mut self, plan: &RunPlan) {
         let statements = plan.passes.get(self.pass).map_or(0, |pass| pass.statements.len());
         self.chain = vec![None; statements + 1];
         self.method = MethodState::new(plan.method(self.pass));
@@ -334,7 +334,7 @@ impl State {
     }
 
     /// Records `fault`, and sets the goal to `Stop`.
-    pub(super) fn stop_for(&mut self, fault: Fault) {
+    pub(crate) fn stop_for(&mut self, fault: Fault) {
         self.record_fault(fault);
         self.goal = Goal::Stop;
     }

@@ -36,6 +36,3 @@ pub use scoped::{Scoped, before_each_down, down_all_on_signal, down_all_scoped};
 pub(crate) use server::{DEBIAN_PACKAGES, missing_packages};
 pub use shape::Shape;
 pub use up::{Options, Sandbox, UpEvent};
-
-/// The earlier name of [`SandboxFolder`].
-pub type Place = SandboxFolder;

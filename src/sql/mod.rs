@@ -79,6 +79,3 @@ pub(crate) use token_list::{
     Parentheses, closing_paren_index, comma_separated, find_outside, find_word, text_of, up_to, word_separated,
 };
 pub use version::ServerVersion;
-
-/// The earlier name of [`ProgramStep`].
-pub type Step = ProgramStep;

@@ -16,6 +16,3 @@ pub(crate) use references::known_columns;
 pub use references::{Known, Reading, Thing, Use, Uses, lower, uses};
 pub use stored_programs::Program;
 pub use users::{Blind, Counter, Holder, QuerySource, Usage};
-
-/// The earlier name of [`QuerySource`].
-pub type Place = QuerySource;

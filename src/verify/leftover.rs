@@ -17,9 +17,9 @@ pub enum Leftover {
         #[serde(skip)]
         original: Option<String>,
     },
-    /// A guard, or a trigger of a shadow column, a watch or a copy. These may write to the columns and tables below.
+    /// A guard, or a trigger of a watch or a copy. These may write to the columns and tables below.
     Trigger { database: String, name: String },
-    /// A shadow column.
+    /// The hidden column of a retired method.
     Column {
         #[serde(flatten)]
         table: TableName,

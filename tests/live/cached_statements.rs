@@ -1,6 +1,5 @@
 //! A trigger of the program does its work or fails the write, also for a statement that the server has cached.
 
-use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::sync::mpsc;
 
@@ -16,7 +15,7 @@ use crate::resume::{Running, quick_config};
 use crate::shadow_table::tripwire::{End, Tripwire};
 use crate::shadow_table::{apply, is_swap, keeping, loaded};
 use crate::sites::Outcome;
-use crate::support::{Ran, Test, all_caught_up, program, schema, shared, until};
+use crate::support::{Test, all_caught_up, schema, shared, until};
 use crate::trigger_cache::{break_instance, with_table};
 
 pub fn tests() -> Vec<Test> {
@@ -28,7 +27,6 @@ pub fn tests() -> Vec<Test> {
         test!(Full, a_table_that_our_triggers_wrote_goes_with_a_key_for_their_table),
         test!(Quick, a_table_stays_connected_after_its_trigger_or_cascade_has_gone),
         test!(Full, a_stopped_run_and_a_kept_table_get_safe_triggers),
-        test!(Full, the_handler_of_a_later_pt_osc_is_replaced),
         test!(Full, a_fence_is_taken_again_before_the_run_goes_on),
     ]
 }
@@ -252,50 +250,6 @@ async fn a_stopped_run_and_a_kept_table_get_safe_triggers() -> Outcome {
     resumed.end();
     schema(&sandbox, &["abort", "--yes"]);
     assert_says(&schema(&sandbox, &["status"]), &["No run is open"]);
-    Ok(())
-}
-
-/// A stand-in: the installed pt-osc with the handler of later releases in its trigger for INSERT.
-async fn the_handler_of_a_later_pt_osc_is_replaced() -> Outcome {
-    const INSERT: &str = r#""REPLACE INTO $new_tbl->{name} ($qcols) VALUES ($new_vals)";"#;
-    const BODY: &str = "SELECT action_statement FROM information_schema.triggers WHERE trigger_schema = 'cs_tool' AND \
-                        event_manipulation = 'INSERT'";
-    let sandbox = shared().await;
-    loaded(&sandbox, "cs_tool", "CREATE TABLE t (id INT PRIMARY KEY, n INT NOT NULL); INSERT INTO t VALUES (1, 0)")
-        .await;
-    let (folder, installed) = (tempfile::tempdir()?, std::fs::read("/usr/bin/pt-online-schema-change")?);
-    let with_handler = format!(
-        r#""BEGIN DECLARE CONTINUE HANDLER FOR 1146 begin end; " . {} . "; END";"#,
-        INSERT.trim_end_matches(';')
-    );
-    let tool = folder.path().join("pt-online-schema-change");
-    std::fs::write(&tool, String::from_utf8_lossy(&installed).replace(INSERT, &with_handler))?;
-    std::fs::set_permissions(&tool, std::fs::Permissions::from_mode(0o755))?;
-    let mut command = program();
-    command.env("PATH", format!("{}:{}", folder.path().display(), std::env::var("PATH")?));
-    command.arg("--config").arg(sandbox.schema_toml());
-    command.args([
-        "apply",
-        "--yes",
-        "--method",
-        "pt-osc",
-        "--hold-before",
-        "swap",
-        "--database",
-        "cs_tool",
-        "-e",
-        WIDEN,
-    ]);
-    let run = tokio::task::spawn_blocking(move || Ran::from(command.output().unwrap()));
-    until("the run waits", async || run.is_finished() || schema(&sandbox, &["status"]).stdout.contains("Held")).await;
-    for node in sandbox.nodes() {
-        let body = node.value(BODY).await?.unwrap_or_default();
-        assert!(body.contains("information_schema.TABLES") && !body.contains("CONTINUE"), "{body}");
-    }
-    sandbox.nodes()[1].execute("INSERT INTO cs_tool.t VALUES (2, 0)").await?;
-    schema(&sandbox, &["resume"]).expect_code(0);
-    run.await?.expect_code(0);
-    assert_eq!(value(&sandbox, "SELECT COUNT(*) FROM cs_tool.t").await?, "2");
     Ok(())
 }
 

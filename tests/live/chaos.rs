@@ -100,7 +100,7 @@ impl Migration {
             2 => (format!("add column {mark} int"), "toi"),
             3 => (format!("add column {mark} int, add index {mark}_i (note)"), "rsu"),
             4 => (format!("add column {mark} varchar(20) not null default 'x', force"), "rsu"),
-            5 => (format!("add column {mark} int, force"), "pt-osc"),
+            5 => (format!("add column {mark} int, force"), "shadow-table"),
             // Guards keep the old range meanwhile.
             6 => {
                 let statements = vec![format!("alter table {TABLE} modify views bigint not null default 0")];
@@ -122,10 +122,8 @@ impl Migration {
                 };
             }
         };
-        // pt-osc takes no table that has triggers or children.
-        let table = if method == "pt-osc" { "app.shipments" } else { TABLE };
-        let statements = vec![format!("alter table {table} {change}")];
-        Self { table, statements, method, mark, counter: None, converts: false }
+        let statements = vec![format!("alter table {TABLE} {change}")];
+        Self { table: TABLE, statements, method, mark, counter: None, converts: false }
     }
 }
 

@@ -123,7 +123,7 @@ async fn of_the_policy_and_the_rows() -> Result<(), Error> {
     let node = &sandbox.nodes()[0];
     node.execute("CREATE TABLE checks.e (id INT PRIMARY KEY, e ENUM('new','paid') NOT NULL, b VARCHAR(200))").await?;
     node.execute("INSERT INTO checks.e SELECT seq, 1 + seq % 2, MD5(seq) FROM mysql.seq_1_to_50000").await?;
-    let forbid = toml::Value::Array(vec!["guards".into(), "new-column".into(), "pt-osc".into()]);
+    let forbid = toml::Value::Array(vec!["guards".into(), "shadow-table".into()]);
     let impatient = with_policies(&sandbox, [("max_stall", "1ms".into()), ("forbid", forbid)]);
     let all_serve = with_policy(&sandbox, "min_serving", 3.into());
     let between = "ALTER TABLE checks.e MODIFY e ENUM('new','held','paid') NOT NULL";

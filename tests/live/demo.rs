@@ -18,7 +18,7 @@ async fn applies_draws_and_leaves_nothing() -> Result<(), Error> {
     command.args(["demo", "--quiet", "--rows", "50000", "--report"]).arg(&report).stdout(std::process::Stdio::piped());
     let child = command.spawn().unwrap();
     let name = format!("demo-{}", child.id());
-    let place = galera_schema::sandbox::Place::choose(Some(&name), None).unwrap();
+    let place = galera_schema::sandbox::SandboxFolder::choose(Some(&name), None).unwrap();
     // The demo removes its sandbox, and only a log that is open can still say why a node has failed.
     let logs = ["n1", "n2", "n3"].map(|node| place.dir.join(node).join("error.log"));
     until("the nodes have started", async || logs.iter().all(|log| log.exists())).await;

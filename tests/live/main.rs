@@ -43,7 +43,6 @@ mod class;
 mod compat;
 mod connections;
 mod conversion;
-mod copy;
 #[path = "../deadline.rs"]
 mod deadline;
 mod demo;
@@ -68,7 +67,6 @@ mod lossless;
 mod mcp;
 mod members;
 mod migrate;
-mod new_column;
 mod next_steps;
 mod odd_tables;
 mod oracle;
@@ -142,7 +140,6 @@ fn areas() -> Vec<Test> {
         compat::tests(),
         connections::tests(),
         conversion::tests(),
-        copy::tests(),
         demo::tests(),
         doors::tests(),
         drivers::tests(),
@@ -165,7 +162,6 @@ fn areas() -> Vec<Test> {
         mcp::tests(),
         members::tests(),
         migrate::tests(),
-        new_column::tests(),
         next_steps::tests(),
         oracle::tests(),
         plan::tests(),

@@ -3,12 +3,14 @@
 use galera_schema::sandbox::{Error, Sandbox};
 
 use crate::folders::{Folder, assert_says, in_shop, value};
+use crate::running::definition as definition_of;
 use crate::support::{Test, all_caught_up, database, schema, shared};
 
 pub fn tests() -> Vec<Test> {
     vec![
         test!(Full, a_sessions_stopwords_reach_every_node_by_each_method),
         test!(Full, a_copy_keeps_the_tables_stopwords),
+        test!(Full, a_copy_stays_in_the_tables_data_directory),
         test!(Full, a_reference_system_is_pulled_declared_and_reverted),
         test!(Full, partitions_that_the_server_adds_are_no_difference),
         test!(Full, compressed_values_are_weighed_unpacked),
@@ -56,15 +58,45 @@ async fn a_sessions_stopwords_reach_every_node_by_each_method() -> Result<(), Er
     Ok(())
 }
 
+async fn a_copy_stays_in_the_tables_data_directory() -> Result<(), Error> {
+    // The nodes share one file system, and each server works in its own data folder.
+    const FOLDER: &str = "DATA DIRECTORY = '/proc/self/cwd/../elsewhere'";
+    const CHANGE: &str = "ALTER TABLE t MODIFY n BIGINT";
+    let sandbox = shared().await;
+    let columns = "id INT AUTO_INCREMENT PRIMARY KEY, n INT, f FLOAT DEFAULT 1.2345678, p INT";
+    for definition in [
+        format!("({columns}, CONSTRAINT up FOREIGN KEY (p) REFERENCES p (id), CHECK (n > 0)) {FOLDER}"),
+        format!(
+            "({columns}) PARTITION BY RANGE (id) (PARTITION a VALUES LESS THAN (9) {FOLDER}, PARTITION b VALUES LESS THAN MAXVALUE)"
+        ),
+    ] {
+        let tables = format!(
+            "CREATE TABLE p (id INT PRIMARY KEY); CREATE TABLE t {definition}; INSERT INTO t (id, n) SELECT seq, seq FROM seq_1_to_50"
+        );
+        shop(&sandbox, &format!("{tables}; {CHANGE}")).await?;
+        let plain = definition_of(&sandbox.nodes()[0], "shop.t").await;
+        assert!(plain.contains("DATA DIRECTORY"), "{plain}");
+        shop(&sandbox, &tables).await?;
+        assert_says(
+            &in_shop(&sandbox, &["apply", "--yes", "--method", "shadow-table", "-e", CHANGE]).expect_code(0),
+            &["swapped"],
+        );
+        all_caught_up(&sandbox).await;
+        for node in sandbox.nodes() {
+            assert_eq!(definition_of(node, "shop.t").await, plain);
+            assert_eq!(node.value("select sum(n) from shop.t").await?.as_deref(), Some("1275"));
+            let files = "select count(*) from information_schema.innodb_sys_tablespaces where filename like '%/elsewhere/shop/t%'";
+            assert_eq!(node.value(files).await?.as_deref(), Some("1"));
+        }
+    }
+    Ok(())
+}
+
 async fn a_copy_keeps_the_tables_stopwords() -> Result<(), Error> {
     let sandbox = shared().await;
     let index = "SET STATEMENT innodb_ft_user_stopword_table = 'shop/words' FOR ALTER TABLE song ADD FULLTEXT (title)";
     shop(&sandbox, &format!("{SONGS}; {index}")).await?;
     let change = ["-e", "ALTER TABLE song ADD UNIQUE (code)"];
-    assert_says(
-        &in_shop(&sandbox, &[&["plan", "--method", "pt-osc", "--accept=copy-may-drop-rows"][..], &change].concat()),
-        &["stopwords"],
-    );
     in_shop(&sandbox, &[&["apply", "--yes", "--method", "shadow-table"][..], &change].concat()).expect_code(0);
     assert_eq!(found(&sandbox, "who").await?, ["50"; 3]);
     assert_eq!(found(&sandbox, "live").await?, ["0"; 3]);

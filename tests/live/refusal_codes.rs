@@ -62,7 +62,7 @@ const CASES: &[(&str, Given, &str, Way)] = &[
     ("roll-conditions-open", NoTriggers, "--method rsu -e ALTER TABLE big MODIFY a INT NOT NULL", Add("--accept no-nulls")),
     ("roll-unsafe", Usual, "--method rsu -e ALTER TABLE big MODIFY e ENUM('w', 'x', 'y')", Plain),
     ("computed-by-each-node", Usual, "--method rsu -e ALTER TABLE t ADD day DATE AS (DATE(at)) STORED", Plain),
-    ("way-forbidden", Hurry(&["rsu", "pt-osc"]), "-e ALTER TABLE big FORCE", Plain),
+    ("way-forbidden", Hurry(&["rsu", "shadow-table"]), "-e ALTER TABLE big FORCE", Plain),
     ("too-few-nodes", AllServe, "--method rsu -e ALTER TABLE big FORCE", Plain),
     ("rows-duplicates", Usual, "-e ALTER TABLE t ADD UNIQUE (a)", Repair("UPDATE t SET a = id")),
     ("rows-nulls", Usual, "-e ALTER TABLE t MODIFY b TEXT NOT NULL", Repair("UPDATE t SET b = ''")),
@@ -96,13 +96,7 @@ const CASES: &[(&str, Given, &str, Way)] = &[
     ("rows-not-replicated", Usual, "-e INSERT INTO own VALUES (1)",
         Write("ALTER TABLE own ENGINE=InnoDB; INSERT INTO own VALUES (1)")),
     ("own-time-zone", Usual, "--method toi -e SET time_zone = '+05:00'; ALTER TABLE t MODIFY at DATETIME", Plain),
-    ("no-shadow-column", Hurry(&["pt-osc"]), "-e ALTER TABLE big MODIFY id VARCHAR(9)",
-        Add("--method toi --accept write-stall")),
     ("no-shadow-table", Usual, "--method shadow-table -e ALTER TABLE log MODIFY a BIGINT", Plain),
-    ("no-table-copy", Hurry(&[]), "-e ALTER TABLE big MODIFY d TIME", Add("--method toi --accept write-stall")),
-    ("copy-clause", Usual, "--method pt-osc -e ALTER TABLE t RENAME COLUMN a TO c", Plain),
-    ("copy-name", Usual, "--method pt-osc -e ALTER TABLE `odd name` ADD c INT", Plain),
-    ("copy-values", Usual, "--method pt-osc -e ALTER TABLE t MODIFY n TIME", Plain),
     ("setting-not-replicated", Usual, "-e SET default_storage_engine = Aria; CREATE TABLE n (id INT PRIMARY KEY)",
         Write("CREATE TABLE n (id INT PRIMARY KEY)")),
     ("setting-refused", Usual, "-e SET GLOBAL foreign_key_checks = 0; ALTER TABLE t ADD c INT",
@@ -197,7 +191,7 @@ async fn arrange(sandbox: &Sandbox, given: Given) -> Result<NamedTempFile, Error
     let forbid = |methods: &[&str]| ("forbid", toml::Value::from(methods.to_vec()));
     match given {
         Hurry(methods) => return Ok(with_policies(sandbox, [("max_stall", "1ms".into()), forbid(methods)])),
-        NoTriggers => return Ok(with_policies(sandbox, [forbid(&["guards", "pt-osc"])])),
+        NoTriggers => return Ok(with_policies(sandbox, [forbid(&["guards", "shadow-table"])])),
         AllServe => return Ok(with_policies(sandbox, [("min_serving", 3.into())])),
         Usual => {}
         OnSecondNode(sql) => sandbox.nodes()[1].execute(sql).await?,

@@ -15,7 +15,6 @@ pub fn tests() -> Vec<Test> {
     let mut tests = vec![
         test!(Full, toi),
         test!(Full, rsu),
-        test!(Full, shadow_column),
         test!(Full, shadow_table),
         test!(Full, large_table_with_a_trigger),
         test!(Full, objects_of_a_stopped_copy),
@@ -138,15 +137,6 @@ async fn rsu() -> Result<(), Error> {
     tables(&sandbox).await?;
     let recorded = compare(&sandbox, &sandbox.schema_toml(), "rsu", "ALTER TABLE alone MODIFY a BIGINT").await?;
     assert!(recorded.contains("slave_type_conversions") && recorded.contains("-- n3, RSU, "), "{recorded}");
-    Ok(())
-}
-
-async fn shadow_column() -> Result<(), Error> {
-    let sandbox = shared().await;
-    tables(&sandbox).await?;
-    let config = crate::new_column::config(&sandbox);
-    let recorded = compare(&sandbox, config.path(), "auto", "ALTER TABLE alone MODIFY a VARCHAR(20)").await?;
-    assert!(recorded.contains("ADD COLUMN `galera_schema_new_1`"), "{recorded}");
     Ok(())
 }
 

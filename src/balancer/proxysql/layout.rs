@@ -229,7 +229,7 @@ impl Tables {
     }
 
     /// `mysql_servers` without the rows that a monitor has made. They are there after the fetch from a peer, and after a LOAD
-    /// of a run up to format 8 that was cut off.
+    /// that was cut off.
     fn memory_without_leftovers(&self, found: &Tables, node: Server<'_>) -> Vec<ServerRow> {
         let ours = |row: &ServerRow| {
             found.runtime_rows_of(row.server()).any(|was| {

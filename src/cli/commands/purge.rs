@@ -35,7 +35,7 @@ pub(crate) struct Args {
     /// Only these, also before their time: DB.TABLE or DB.TABLE.COLUMN, as `schema restore` or `schema status` lists them.
     #[arg(value_name = "NAME")]
     names: Vec<String>,
-    /// Remove what runs have left and no open run needs: guard triggers, shadow columns, copies. `schema status` names them.
+    /// Remove what runs have left and no open run needs: guard triggers and copies. `schema status` names them.
     #[arg(long, conflicts_with = "names")]
     leftovers: bool,
     /// Print the plan, and stop before the first change.

@@ -166,7 +166,7 @@ pub(crate) async fn exit_code(
         // An abort has succeeded for whoever typed it, but the change that the script waits for has not.
         RunState::Undone | RunState::RolledBack | RunState::Failed => ExitCode::Undone,
         RunState::Running | RunState::Stopped | RunState::CutOff => ExitCode::Resumable,
-        RunState::Unknown | RunState::Forgotten | RunState::Other => ExitCode::Unknown,
+        RunState::Unknown | RunState::Forgotten => ExitCode::Unknown,
     })
 }
 

@@ -1,6 +1,8 @@
 //! Saves round trips at the start of a run. The reads that follow are the same with or without this.
 
-use super::{Journal, POOL_KEY, log_in, open_runs_filter};
+use super::Journal;
+use super::connection::{POOL_KEY, log_in};
+use super::runs::open_runs_filter;
 use crate::cluster::lease::LeaseRow;
 use crate::cluster::{ClusterError, Connector};
 

@@ -50,7 +50,7 @@ impl Journal {
             ledgers.as_of = ledgers.as_of.max(row.get(1)?);
             ledgers.by_database.entry(row.get(0)?).or_default().add(Record {
                 id: FileId { name: row.get(2)?, checksum: row.get(3)? },
-                state: row.get::<String>(4)?.as_str().into(),
+                state: super::known_word(row.get(4)?)?,
                 in_folder: row.get(5)?,
                 run: row.get(6)?,
                 at: row.get(7)?,

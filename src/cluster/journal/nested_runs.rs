@@ -14,7 +14,7 @@ impl Journal {
     /// # Errors
     /// As [`Journal::beat`].
     pub(crate) async fn begin_inner(&mut self, token: u64, run: &str, new: &NewRun) -> Result<(), WriteError> {
-        let plan = self.plan_literal(&new.plan).await?;
+        let plan = self.plan_literal(&crate::stored::stamped(&new.plan)).await?;
         let sql = format!(
             "INSERT IGNORE INTO {db}.run (id, kind, state, title, plan, holder, token, started) SELECT {run}, {}, 'running', {}, {}, \
              {}, {token}, UTC_TIMESTAMP(6) FROM {db}.lease WHERE name = 'cluster' AND token = {token}; UPDATE {db}.lease SET run = \

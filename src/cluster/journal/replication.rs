@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
-use super::{Journal, LOGIN_TIMEOUT};
+use super::Journal;
+use super::connection::LOGIN_TIMEOUT;
 use crate::cluster::facts::filters::{BINLOG_FILTERS_QUERY, read_binlog_filters};
 use crate::cluster::lease::Holder;
 use crate::cluster::{ClusterError, Members, Node, Presence, Seat, Session, quote_text};

@@ -10,7 +10,7 @@ use crate::retry::retry;
 use crate::server_error::GALERA_REPLICATION_NOT_SUPPORTED;
 
 /// The steps from version 1 to the present one, each a statement with `{db}` for the journal's database. A step is never edited
-/// once it is released. It may be run twice, and it only adds, so that earlier releases can still use the journal.
+/// once it is released. It may be run twice.
 const UPGRADES: [&str; 1] = [
     "CREATE TABLE IF NOT EXISTS {db}.kept_swap (run varchar(40) NOT NULL, unit int unsigned NOT NULL, until datetime NOT NULL, \
      body longblob NOT NULL, PRIMARY KEY (run, unit)) ENGINE=InnoDB",
@@ -67,6 +67,9 @@ impl Journal {
     async fn upgrade(&mut self) -> Result<(), ClusterError> {
         let db = self.database.clone();
         let found = self.count(&self.version_query()).await?.unwrap_or(1);
+        if found > 1 + UPGRADES.len() as u64 {
+            return Err(super::written_by_newer_release(&format!("tables of version {found}")));
+        }
         if found == 1 {
             self.create().await?;
         }

@@ -16,6 +16,7 @@ use crate::lint::LintConfig;
 use crate::migration::Framework;
 use crate::plan::{AfterDrainTimeout, Policy, Strategy, VerifyRows};
 use crate::run::pacing::{Pacing, Window};
+use crate::stored::forbidden_today;
 
 /// The configuration file when none is named.
 const DEFAULT_FILE: &str = "schema.toml";
@@ -356,16 +357,14 @@ impl Source<'_> {
                 }
             },
         };
-        let mut forbid = Vec::new();
-        for word in policy.forbid.iter().flatten() {
-            match Strategy::NAMES.iter().find(|(name, _)| *name == word.get_ref()) {
-                Some((_, way)) => forbid.push(*way),
-                None => {
-                    let names = Strategy::NAMES.map(|(name, _)| name).join(", ");
-                    let why = format!("`forbid` takes {names}, not `{}`", word.get_ref());
-                    return Err(self.error(word.span(), why));
-                }
-            }
+        let (mut forbid, words) = (Vec::new(), policy.forbid.as_deref().unwrap_or_default());
+        for word in forbidden_today(words.iter().map(|word| word.get_ref().as_str())) {
+            let Some((_, way)) = Strategy::NAMES.iter().find(|(name, _)| *name == word) else {
+                let names = Strategy::NAMES.map(|(name, _)| name).join(", ");
+                let span = words.iter().find(|it| it.get_ref() == word).map_or(0..0, |it| it.span());
+                return Err(self.error(span, format!("`forbid` takes {names}, not `{word}`")));
+            };
+            forbid.push(*way);
         }
         let unless_zero = |time: Duration| (!time.is_zero()).then_some(time);
         Ok(Policy {

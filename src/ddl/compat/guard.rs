@@ -11,7 +11,6 @@ use super::rejected_writes::{Rejection, Writes};
 use super::render::{qualified, type_of};
 use super::signal::refusal;
 use crate::ddl::ast::{BaseType, Body, KeyType, Operation, Statement};
-use crate::ddl::handler::Handler;
 use crate::ddl::model::{Applied, Check, Column, ColumnDefault, ColumnType, Table};
 use crate::server_error;
 use crate::sql::{Dialect, TokenKind, quote_name as quote, tokens, unquote};
@@ -32,14 +31,6 @@ pub enum Guard {
         column: String,
         /// An expression on `NEW`.
         part: String,
-    },
-    /// The same, converted in one time zone whatever that of the client is.
-    KeepInZone {
-        column: String,
-        /// An expression on `NEW`.
-        part: String,
-        /// The zone, as SET takes it.
-        zone: String,
     },
     /// A column that only changed nodes have keeps its default.
     Unused {
@@ -120,11 +111,7 @@ impl Guard {
     /// The columns and keys of the table that it needs for itself.
     pub fn table(&self) -> Option<String> {
         match self {
-            Self::Refuse { .. }
-            | Self::Keep { .. }
-            | Self::KeepInZone { .. }
-            | Self::Unused { .. }
-            | Self::Fence { .. } => None,
+            Self::Refuse { .. } | Self::Keep { .. } | Self::Unused { .. } | Self::Fence { .. } => None,
             Self::Key(key) => Some(key.table_definition()),
             Self::Parent(parent) => Some(parent.table_definition()),
         }
@@ -160,16 +147,6 @@ impl Guard {
             }
             Self::Keep { column, part } => {
                 let sql = format!("SET NEW.{} = {part};", quote(column));
-                vec![own("BEFORE INSERT", sql.clone()), own("BEFORE UPDATE", sql)]
-            }
-            Self::KeepInZone { column, part, zone } => {
-                let back = "SESSION time_zone = client_zone";
-                let sql = format!(
-                    "BEGIN DECLARE client_zone VARCHAR(64) DEFAULT @@SESSION.time_zone; {} SET SESSION time_zone = {zone}; \
-                     SET NEW.{} = {part}; SET {back}; END;",
-                    Handler::AnyError { assignment: back, then: "RESIGNAL;" },
-                    quote(column)
-                );
                 vec![own("BEFORE INSERT", sql.clone()), own("BEFORE UPDATE", sql)]
             }
             Self::Unused { column, kind, text, default } => {
@@ -435,7 +412,7 @@ impl Guard {
                 vec![Rejection::new(Writes::Ignoring, text)]
             }
             // The statement is an error under the old schema.
-            Self::Keep { .. } | Self::KeepInZone { .. } | Self::Unused { .. } => Vec::new(),
+            Self::Keep { .. } | Self::Unused { .. } => Vec::new(),
             Self::Key(key) => key.rejections(),
             Self::Parent(key) => key.rejections(),
             Self::Fence { table } => {

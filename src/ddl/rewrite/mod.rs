@@ -4,5 +4,4 @@ pub(crate) mod deterministic;
 pub(crate) mod enum_append;
 pub(crate) mod keep_dropped;
 pub mod safe_conversions;
-pub(crate) mod shadow_column;
 pub(crate) mod split_alter;

@@ -1,4 +1,4 @@
-//! The changes of a column's type that a shadow column or a table copy may make, and what ALTER TABLE makes of each value.
+//! The changes of a column's type that a table copy may make, and what ALTER TABLE makes of each value.
 //!
 //! ALTER TABLE converts with other code than UPDATE, INSERT .. SELECT and triggers do: '1.5' becomes 1 or an error there and
 //! 2 here, and only ALTER TABLE keeps the zeros of ZEROFILL. So this is a list of what is known to be equal.

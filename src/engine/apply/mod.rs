@@ -2,6 +2,7 @@
 
 mod backfill;
 pub(crate) mod context;
+mod earlier;
 pub(crate) mod lifecycle;
 pub(crate) mod method;
 pub(crate) mod nodes;
@@ -32,7 +33,7 @@ use crate::plan::files::footprint::RunFootprint;
 use crate::plan::{Method, Plan};
 use crate::report::track::segments;
 use crate::run::pacing::Pacing;
-use crate::run::{Ending, Machine, RunKind, RunPlan, State};
+use crate::run::{Ending, RunKind, RunPlan, State};
 use context::Context;
 use context::tool_request::ToolRequest;
 pub use lifecycle::balancers::balancers;
@@ -138,6 +139,5 @@ async fn start(
     let mut executor = Executor::new(Context { request, pacer, ..Context::new(run, &plan, nodes) });
     executor.cx.session.spare = spare;
     (executor.footprint, executor.returned_nodes) = (footprint, kept_out);
-    let machine = Machine::new(run_plan.clone(), State::fresh(&run_plan));
-    Ok(run_and_verify(executor, machine, "apply", Vec::new(), signals).await)
+    Ok(run_and_verify(executor, State::fresh(&run_plan), "apply", Vec::new(), signals).await)
 }

@@ -101,9 +101,6 @@ impl MigrationSession {
 
     async fn restore(cx: &mut Context<'_>) -> Result<Self, ClusterError> {
         let plan = cx.plan;
-        if let Some(last) = cx.pass.statements().last().filter(|_| is_of_format_2(plan)) {
-            return Self::open_separate(&cx.nodes, cx.plan, last).await;
-        }
         if must_save_variables(cx.plan, &cx.request) {
             cx.ensure_helper_table(SAVED, SAVED_COLUMNS).await?;
         }
@@ -222,12 +219,6 @@ pub(crate) fn must_save_variables(plan: &Plan, request: &ToolRequest) -> bool {
             || one.rows().is_some_and(|rows| rows.needs_session)
     };
     request.values.is_some() || plan.statements.iter().any(carries)
-}
-
-/// Whether an older version stored the plan (format 2). There each statement lists all its SETs, so no session needs restoring.
-fn is_of_format_2(plan: &Plan) -> bool {
-    plan.statements.iter().all(|one| one.source.steps.is_empty())
-        && plan.statements.iter().any(|one| !one.source.session.is_empty())
 }
 
 fn table(run: &ActiveRun<'_>) -> String {

@@ -1,15 +1,16 @@
-//! Finds the triggers, foreign keys, shadow columns and helper tables that runs have left behind, and that no open run needs.
+//! Finds the triggers, foreign keys, columns and helper tables that runs have left behind, and that no open run needs.
+//!
+//! Those of the [retired methods](crate::plan::RetiredCopy) count too.
 
 use std::collections::BTreeSet;
 
 use super::keep_old::revertible_swaps;
 use crate::cluster::{ClusterError, Connector, Session, quote_name, quote_text};
 use crate::config::Settings;
-use crate::ddl::SHADOW_COLUMN_PREFIX;
 use crate::engine::open_run;
 use crate::engine::shadow_table::surroundings::definition;
 use crate::plan::facts::TableName;
-use crate::plan::{GUARD_PREFIX, KeyNames, Link, SHADOW_TABLE_PREFIX, TriggerKind};
+use crate::plan::{GUARD_PREFIX, KeyNames, Link, SHADOW_COLUMN_PREFIX, SHADOW_TABLE_PREFIX, TriggerKind};
 use crate::verify::Leftover;
 
 /// The condition that the application's trigger is back beside the stand-in `t`. Until then, that may be its only copy.

@@ -7,7 +7,6 @@ use serde::Deserialize;
 use crate::cluster::journal::Journal;
 use crate::cluster::{ClusterError, Connector, Session, quote_text};
 use crate::config::Settings;
-use crate::ddl::SHADOW_COLUMN_PREFIX;
 use crate::groups::grouped;
 use crate::plan::{OLD_TABLE_PREFIX, Plan, PlannedStatement, TriggerKind};
 use crate::report::one_line;
@@ -59,7 +58,6 @@ impl RunObject {
     fn role(&self) -> &'static str {
         match self.kind.as_str() {
             "foreign key" => "Do not drop it: it stands for one of your foreign keys.",
-            "column" => "Do not drop it: while triggers write to it, every write to the table would fail.",
             "trigger" => match TriggerKind::of(&self.name) {
                 Some(TriggerKind::StandIn) => {
                     "Do not drop it: it stands for one of your triggers, and may be its only copy."
@@ -88,14 +86,6 @@ async fn on_node(session: &mut Session, plan: &Plan) -> Result<Vec<RunObject>, C
          trigger_name LIKE 'galera_schema_%'"
             .to_owned(),
     ];
-    for change in plan.statements.iter().filter_map(PlannedStatement::shadow_column) {
-        queries.push(format!(
-            "SELECT 'column', table_schema, table_name, column_name FROM information_schema.columns WHERE \
-             table_schema = {} AND table_name = {} AND column_name LIKE '{SHADOW_COLUMN_PREFIX}%'",
-            quote_text(&change.table.database),
-            quote_text(&change.table.table)
-        ));
-    }
     if let Some(table) = plan.statements.iter().flat_map(PlannedStatement::shadow_tables).next() {
         queries.push(format!(
             "SELECT 'foreign key', constraint_schema, table_name, constraint_name FROM \
@@ -119,7 +109,6 @@ async fn on_node(session: &mut Session, plan: &Plan) -> Result<Vec<RunObject>, C
 fn makes(statement: &PlannedStatement, object: &RunObject) -> bool {
     let mut copies = statement.shadow_tables().iter().flat_map(|it| [Some(it), it.back.as_deref()]).flatten();
     match object.kind.as_str() {
-        "column" => true,
         "foreign key" => copies.any(|it| {
             let mut tables = it.children.iter().chain([&it.table]);
             object.table.contains(&it.tag)
@@ -128,7 +117,7 @@ fn makes(statement: &PlannedStatement, object: &RunObject) -> bool {
         _ => {
             let guards = statement.guards().into_iter().flat_map(|it| [&it.tables, &it.triggers, &it.local]);
             let watches = statement.watches.iter().map(|it| &it.triggers);
-            let mut named = guards.chain(watches).chain(statement.shadow_column().map(|it| &it.triggers)).flatten();
+            let mut named = guards.chain(watches).flatten();
             copies.any(|it| object.name.contains(&it.tag))
                 || named.any(|it| it.database == object.database && it.name == object.name)
         }

@@ -185,7 +185,7 @@ impl Command {
         self.databases.insert(default_database(&plan).to_owned());
         self.known_writes.clear();
         if is_done && !plan.rolls_back {
-            self.tally.count(plan.main_method().label());
+            self.tally.count(plan.main_method().name());
         }
         if is_done { &mut self.plans } else { &mut self.failed }.push(plan);
     }

@@ -8,7 +8,7 @@ use crate::ddl::ast::{Body, KeyType, Kind, ObjectName, Operation, Statement};
 use crate::engine::runtime::fingerprint::affected_objects;
 use crate::failure::Failure;
 use crate::plan::facts::TableName;
-use crate::plan::{Method, Plan, PlannedStatement};
+use crate::plan::{Plan, PlannedStatement};
 use crate::sql::Dialect;
 use crate::verify::{Definition, Object, SchemaSnapshot, Scope};
 
@@ -155,8 +155,7 @@ fn expected_after(statements: &[&PlannedStatement], dialect: Dialect) -> BTreeMa
                 *other = Expected::There(Vec::new());
             }
         }
-        // pt-osc renames constraints, so the rehearsed definition does not apply.
-        if statement.method() != Method::PtOsc {
+        if !statement.escapes_rehearsal() {
             let defined = statement
                 .rehearsal
                 .leaves

@@ -106,13 +106,8 @@ pub(super) async fn rule_out_hanging_methods(
             connections.hang = Some(Hang { method: planned.method(), reason, may_roll });
             ruled_out = true;
         }
-        let exposed = match planned.method() {
-            Method::Toi | Method::ShadowColumn => &connections.unordered,
-            // That tool makes its triggers in TOI, and names no other table.
-            Method::PtOsc => &connections.tables,
-            _ => continue,
-        };
-        if exposed.is_empty() || connections.hang.is_some() {
+        let exposed = &connections.unordered;
+        if planned.method() != Method::Toi || exposed.is_empty() || connections.hang.is_some() {
             continue;
         }
         if let Ok(Some(table)) =

@@ -20,8 +20,7 @@ pub(super) async fn why_unguardable(
     seen: &KnownTables,
     analyses: &[Analysis],
 ) -> BTreeMap<usize, Reason> {
-    let needs_triggers =
-        |analysis: &Analysis| !analysis.methods.rolling.guards.is_empty() || analysis.methods.shadow_column.is_some();
+    let needs_triggers = |analysis: &Analysis| !analysis.methods.rolling.guards.is_empty();
     let mut found = BTreeMap::new();
     let mut schema = SchemaSoFar::new(&seen.before, &[]);
     for analysis in &analyses[..analyses.iter().rposition(needs_triggers).map_or(0, |last| last + 1)] {

@@ -62,7 +62,7 @@ use crate::migration::{Direction, FileSummary, Text, Unreadable};
 use crate::plan::check::{Finding, Stage, Verdict, would_never_catch_up};
 use crate::plan::files::planned::PlannedFiles;
 use crate::plan::{
-    Analyzer, LateWatch, Method, Named, Override, Plan, PlannedStatement, Rates, SwapBack, named_in_plan, reanalyze,
+    Analyzer, LateWatch, Named, Override, Plan, PlannedStatement, Rates, SwapBack, named_in_plan, reanalyze,
 };
 use crate::sql::{Dialect, ServerVersion, secrets};
 
@@ -310,13 +310,9 @@ pub(crate) fn recheck<'a>(
             let mut copies = saved.statements.iter().flat_map(PlannedStatement::shadow_tables);
             analysis.methods.saved_index_roll =
                 copies.find(|copy| copy.statement == then.index).map(|copy| copy.late_indexes.is_some());
-            if then.effect.kind.is_of_trigger() && then.watches.is_empty() {
-                // A plan of format 4 has no fence between the DROP and the CREATE of a trigger.
-                analysis.backfill.watches.clear();
-            }
         }
-        // A plan that has chosen pt-osc or a roll keeps it, also where a new plan would take a shadow table.
-        if saved.statements.iter().all(|statement| statement.method() != Method::ShadowTable) {
+        // A plan that has chosen a roll keeps it, also where a new plan would take a shadow table.
+        if saved.statements.iter().all(|statement| !statement.method().swaps()) {
             rehearsed.analyses.iter_mut().for_each(|analysis| analysis.methods.alter_step = None);
         }
         decide(&planning, tables, rehearsed, saved.files.clone(), saved.read_as.clone(), saved.rolls_indexes()).await

@@ -1,18 +1,16 @@
 //! Runs the checks of `plan::check` on what a plan has seen, and says what their findings mean for a command.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::cluster_state::{rolling, unobservable_failure};
+use super::cluster_state::rolling;
 use super::writer;
-use crate::cluster::{ClusterError, Connector, Session, facts};
+use crate::cluster::{Connector, facts};
 use crate::config::Settings;
-use crate::engine::pt_osc;
 use crate::failure::Failure;
 use crate::ordering::CLUSTER_HANG;
 use crate::plan::check::{CheckInput, Finding, Stage, Verdict};
-use crate::plan::facts::{CopyFacts, NodeObservation, TableFacts, TableName, seen_nodes};
+use crate::plan::facts::{NodeObservation, TableName, seen_nodes};
 use crate::plan::{Plan, Situation, build, check};
 
 /// How long the write rate is sampled to estimate the catch-up after a long RSU statement. The usual sample is too short.
@@ -25,12 +23,8 @@ pub(super) async fn run_stage_checks(
     settings: &Settings,
     plan: &Plan,
     nodes: &[NodeObservation],
-    (tables, sizes): (&[TableName], BTreeMap<TableName, TableFacts>),
+    tables: &[TableName],
 ) -> Result<Vec<Finding>, Failure> {
-    let copying = match plan.statements.iter().any(|statement| statement.copy().is_some()) {
-        true => Some(gather_copy_facts(connector, nodes, plan, sizes).await.map_err(unobservable_failure)?),
-        false => None,
-    };
     let mut nodes = Cow::Borrowed(nodes);
     if check::long_turn(plan).is_some() {
         connector.report_wait("watching how much is written");
@@ -43,7 +37,7 @@ pub(super) async fn run_stage_checks(
         }
     }
     let balancers = settings.balancers.len();
-    let input = CheckInput { nodes: &nodes, plan, balancers, tables, leaving: None, copying: copying.as_ref() };
+    let input = CheckInput { nodes: &nodes, plan, balancers, tables, leaving: None };
     let mut findings = check::run(stage, &input);
     findings.extend(check::filters::findings_for_plan(&nodes, &settings.journal.database, plan));
     findings.extend(triggers_beside_streaming(connector, plan).await);
@@ -61,27 +55,6 @@ async fn triggers_beside_streaming(connector: &Connector, plan: &Plan) -> Option
                statements (`wsrep_trx_fragment_unit`) can hang the whole cluster in a trigger.";
     let advice = format!("Pause these clients until the run has ended, or take the risk: --accept {CLUSTER_HANG}.");
     Some(Finding::new("streaming", Verdict::Failed, saw, advice))
-}
-
-/// The extra facts for the preflight of pt-osc: the tool's version, and leftovers of earlier copies.
-async fn gather_copy_facts(
-    connector: &Connector,
-    nodes: &[NodeObservation],
-    plan: &Plan,
-    tables: BTreeMap<TableName, TableFacts>,
-) -> Result<CopyFacts, ClusterError> {
-    let mut leftovers = BTreeMap::new();
-    if let Some((node, _)) = seen_nodes(nodes).next() {
-        let look = async |session: &mut Session| {
-            for copy in plan.statements.iter().filter_map(|statement| statement.copy()) {
-                let left = pt_osc::leftovers(session, copy).await?;
-                leftovers.insert(TableName::new(&copy.database, &copy.table), left);
-            }
-            Ok(())
-        };
-        connector.observe(connector.node(node)?, look).await?;
-    }
-    Ok(CopyFacts { tool: pt_osc::tool_version().await, tables, leftovers })
 }
 
 /// The failure that findings mean for a command that wants to change something; `None` when all of them passed.
@@ -110,7 +83,7 @@ pub fn readiness(nodes: &[NodeObservation], settings: &Settings) -> Vec<Finding>
     let any = Situation::new(&version, &settings.policy, &settings.journal.database);
     let plan = build(Vec::new(), &Situation { rolling: rolling(nodes), nodes: &names, ..any });
     let balancers = settings.balancers.len();
-    let input = CheckInput { nodes, plan: &plan, balancers, tables: &[], leaving: None, copying: None };
+    let input = CheckInput { nodes, plan: &plan, balancers, tables: &[], leaving: None };
     let mut findings = check::run(Stage::Plan, &input);
     findings.extend(check::filters::findings_for_plan(nodes, &settings.journal.database, &plan));
     // Any change may need a roll, so also warn if taking a node out would endanger the quorum.

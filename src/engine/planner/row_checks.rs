@@ -9,7 +9,7 @@ use crate::cluster::{ClusterError, Connector, Rows, Session};
 use crate::config::Node;
 use crate::ddl::Reason;
 use crate::engine::scratch::session;
-use crate::plan::{Analysis, DataCheck, Keyless, Plan, ROWS_UNCHECKED, Values, side_effect};
+use crate::plan::{Analysis, DataCheck, Keyless, Method, Plan, ROWS_UNCHECKED, Values, side_effect};
 use crate::reason_code::ReasonCode;
 
 /// The reason code for values that fit only one of the two schemas. It rules out a roll, but no other method.
@@ -108,8 +108,8 @@ pub(super) async fn run_row_checks(
     (found, misfit)
 }
 
-/// Rules out the shadow column and both table copies for statements with rows that they might convert differently from ALTER TABLE. Only
-/// statements for which `plan` chose one of them are checked. Returns whether the plan must be built again.
+/// Rules out the shadow tables of `plan` that might convert a row differently from ALTER TABLE. Returns whether the plan must
+/// be built again.
 ///
 /// Checks that cannot run now, or that time out, are repeated by the run before it begins the statement.
 pub(super) async fn rule_out_copies(
@@ -124,16 +124,10 @@ pub(super) async fn rule_out_copies(
     }
     let mut ruled_out = false;
     for (planned, analysis) in plan.statements.iter().zip(analyses) {
-        let checks =
-            match (planned.shadow_column(), analysis.data.rows_met.today.as_deref().zip(analysis.after.as_deref())) {
-                _ if planned.is_decided_by(ReasonCode::SwapBack) => continue,
-                (_, None) => continue,
-                (Some(shadow), _) => shadow.irregular.clone(),
-                (_, Some((before, after))) if planned.method().swaps() => {
-                    Values { before, after }.irregular_value_checks()
-                }
-                _ => continue,
-            };
+        let is_copy = planned.method() == Method::ShadowTable && !planned.is_decided_by(ReasonCode::SwapBack);
+        let definitions = analysis.data.rows_met.today.as_deref().zip(analysis.after.as_deref());
+        let (true, Some((before, after))) = (is_copy, definitions) else { continue };
+        let checks = Values { before, after }.irregular_value_checks();
         let now = Instant::now();
         // Earlier statements may remove orphans.
         let is_first =
@@ -149,12 +143,7 @@ pub(super) async fn rule_out_copies(
             let Some(rows) = rows.ok().filter(|rows| !rows.is_empty()) else { continue };
             let found = format!("{}, such as {}", check.what, samples(&rows));
             let text = format!("There are {found}. Fix them first. Some of them: {}", check.sql);
-            analysis.methods.alter_step = analysis.methods.alter_step.take().map(|_| Err(text.clone()));
-            analysis.methods.copy = Some(Err(vec![Reason::new("copy-values", text)]));
-            analysis.methods.alternatives.retain(|other| !other.is(ReasonCode::UseCopyTool));
-            if analysis.methods.shadow_column.take().is_some() {
-                analysis.methods.no_shadow = Some(format!("there are {found}"));
-            }
+            analysis.methods.alter_step = analysis.methods.alter_step.take().map(|_| Err(text));
             ruled_out = true;
             break;
         }

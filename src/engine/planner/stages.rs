@@ -18,7 +18,6 @@ use crate::cluster::{ClusterError, Connector, Node, Session, quote_name};
 use crate::config::Settings;
 use crate::ddl::model::Catalog;
 use crate::ddl::{Reason, ServerProfile};
-use crate::engine::pt_osc;
 use crate::engine::scratch::expand_calls::expand_calls;
 use crate::engine::scratch::swaps;
 use crate::engine::shadow_table;
@@ -37,7 +36,7 @@ use crate::plan::{
     Situation, TableGuards, UnqualifiedName, WantedWatch, accounts, build, defer_null_checks, defer_row_checks,
     drop_accepted_orphan_checks, drop_refused_advice, note_batch_starts, note_implicit_definer,
 };
-use crate::reason_code::{ReasonCode, RowDefect};
+use crate::reason_code::RowDefect;
 use crate::text::shell_word;
 
 /// How long planning for an immediate run waits for strained nodes to catch up.
@@ -340,7 +339,7 @@ impl<'a> Planning<'a> {
         let asks_rows = analyses.iter().all(|analysis| self.meets_todays_rows(analysis));
         // Each round rules out a method for some statements, and they fall to the next one.
         loop {
-            let mut changed = shadow_table::preflight::rule_out(
+            let changed = shadow_table::preflight::rule_out(
                 self.defining.0,
                 self.defining.1,
                 nodes,
@@ -355,12 +354,6 @@ impl<'a> Planning<'a> {
                 || connections::rule_out_hanging_methods(connector, self.quietest, may_roll, &plan, &mut analyses)
                     .await
                 || self.rehearse_swaps(tables, &mut plan, &mut analyses).await;
-            // pt-osc is slow to start, so look for it only if a statement could use it.
-            let copies =
-                |one: &PlannedStatement| one.alternatives.iter().any(|other| other.is(ReasonCode::InstallCopyTool));
-            if !changed && plan.statements.iter().any(copies) && pt_osc::tool_version().await.is_ok() {
-                (situation.copies, changed) = (true, true);
-            }
             if !changed {
                 break;
             }
@@ -432,10 +425,15 @@ impl<'a> Planning<'a> {
     pub(super) async fn preflight(&self, tables: &KnownTables, plan: &Plan) -> Result<Vec<Finding>, Failure> {
         let Self { connector, settings, .. } = self;
         connector.report_wait("checking what must hold before a change");
-        let concerned = (tables.named.as_slice(), tables.sizes.clone());
-        let mut findings =
-            preflight::run_stage_checks(self.choices.stage, connector, settings, plan, &self.cluster.nodes, concerned)
-                .await?;
+        let mut findings = preflight::run_stage_checks(
+            self.choices.stage,
+            connector,
+            settings,
+            plan,
+            &self.cluster.nodes,
+            &tables.named,
+        )
+        .await?;
         // A node that is away explains other findings, such as that on quorum.
         findings.splice(..0, absent::finding(plan));
         findings.extend_from_slice(&tables.findings);

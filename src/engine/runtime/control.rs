@@ -71,13 +71,12 @@ impl Control {
     /// Writes a request into the lease, and waits for a heartbeat to confirm it. `None` if the process has ended or died.
     ///
     /// # Errors
-    /// When the run is of a kind or a version that takes no requests (exit 3), or the journal cannot be written (exit 4).
+    /// When the run is of a kind that takes no requests (exit 3), or the journal cannot be written (exit 4).
     pub(crate) async fn send_request(mut self, fields: &Value) -> Result<Option<Reached>, Failure> {
         let kind = self.journal.run(&self.run).await?.map(|run| run.kind);
         let has_checkpoints = matches!(kind, Some(RunKind::Apply | RunKind::Upgrade | RunKind::Migrate));
-        if !(has_checkpoints && self.lease.holder.as_ref().is_some_and(|holder| holder.takes_requests)) {
-            let why =
-                "Only `apply`, `migrate` and `upgrade` can be paused or throttled, and not those of earlier versions.";
+        if !has_checkpoints {
+            let why = "Only `apply`, `migrate` and `upgrade` can be paused or throttled.";
             return Err(lease_held_refusal(&mut self.journal, &self.lease).await.hint(why));
         }
         let asked = self.journal.request(self.lease.token, fields).await?;

@@ -1,12 +1,11 @@
 //! What the objects of a pass look like on one node, in a form that can be compared.
 
 use crate::cluster::{ClusterError, Session, snapshot};
-use crate::ddl::SHADOW_COLUMN_PREFIX;
 use crate::ddl::ast::Kind;
 use crate::ordering::AWAITING_DROP_PREFIX;
 use crate::plan::facts::TableName;
 use crate::plan::{OLD_TABLE_PREFIX, PlannedStatement, SHADOW_TABLE_PREFIX, SWAP_BACK_TABLE_PREFIX};
-use crate::verify::{Definition, Object, ObjectKind, SchemaSnapshot, Scope};
+use crate::verify::{Definition, ObjectKind, SchemaSnapshot, Scope};
 
 /// The database objects that the statements of a pass affect.
 #[derive(Clone, Debug, Default)]
@@ -17,10 +16,6 @@ pub(crate) struct Objects {
     pub(crate) connected: Vec<TableName>,
     /// The objects whose definitions go into the fingerprint.
     pub(crate) scope: Scope,
-    /// The temporary triggers of pt-osc, which are left out of the fingerprint.
-    temporary: Vec<(String, String)>,
-    /// The tables with a temporary shadow column, which is left out of the fingerprint.
-    hiding: Vec<TableName>,
     /// The pass has shadow tables. They are left out, and so are triggers and foreign keys, which change their names on the way.
     has_shadow_tables: bool,
 }
@@ -49,12 +44,7 @@ pub(crate) fn affected_objects(statements: &[&PlannedStatement]) -> Objects {
     let mut databases: Vec<String> = Vec::new();
     let mut wide = false;
     let mut users = false;
-    let (mut temporary, mut hiding) = (Vec::new(), Vec::new());
     for statement in statements {
-        if let Some(copy) = statement.copy() {
-            temporary.extend(copy.triggers().map(|trigger| (copy.database.clone(), trigger)));
-        }
-        hiding.extend(statement.shadow_column().into_iter().map(|change| change.table.clone()));
         users |= is_on_users(statement.effect.kind);
         wide |= statement.idempotence.reaches_others;
         databases.extend(statement.table().map(|table| table.database).or_else(|| statement.source.database.clone()));
@@ -78,14 +68,7 @@ pub(crate) fn affected_objects(statements: &[&PlannedStatement]) -> Objects {
     for child in shadow_tables().flat_map(|table| &table.children) {
         tables.extend((!tables.contains(child)).then(|| child.clone()));
     }
-    Objects {
-        tables,
-        connected: Vec::new(),
-        scope,
-        temporary,
-        hiding,
-        has_shadow_tables: shadow_tables().next().is_some(),
-    }
+    Objects { tables, connected: Vec::new(), scope, has_shadow_tables: shadow_tables().next().is_some() }
 }
 
 /// A fingerprint over the definitions of the objects as the node holds them now.
@@ -100,19 +83,8 @@ pub(super) fn fingerprint_of(
     node: &str,
 ) -> Result<String, ClusterError> {
     snapshot.objects.retain(|object, _| {
-        object.kind != ObjectKind::Trigger
-            || objects.temporary.iter().all(|(database, name)| *database != object.database || *name != object.name)
-    });
-    snapshot.objects.retain(|object, _| {
         ![SWAP_BACK_TABLE_PREFIX, AWAITING_DROP_PREFIX].iter().any(|prefix| object.name.starts_with(prefix))
     });
-    for table in &objects.hiding {
-        let object = Object::new(ObjectKind::Table, &table.database, &table.table);
-        if let Some(Definition::Known { sql, .. }) = snapshot.objects.get_mut(&object) {
-            let hidden = format!("`{SHADOW_COLUMN_PREFIX}");
-            *sql = sql.lines().filter(|line| !line.trim_start().starts_with(&hidden)).collect::<Vec<_>>().join("\n");
-        }
-    }
     if objects.has_shadow_tables {
         strip_swap_objects(&mut snapshot);
     }
@@ -165,21 +137,5 @@ mod tests {
         let scope =
             affected_objects(&[&statement("drop_table", &[TableName::new("a", "t"), TableName::new("b", "t")])]).scope;
         assert!(scope.has_database("a") && scope.has_database("b") && !scope.has_database("c"));
-    }
-
-    #[test]
-    fn only_the_triggers_of_the_copy_are_left_out() {
-        let objects = Objects { temporary: vec![("d".to_owned(), "pt_osc_ins".to_owned())], ..Objects::default() };
-        let without = fingerprint_of(SchemaSnapshot::default(), &objects, "n1").unwrap();
-        for (kind, database, name, counts) in [
-            (ObjectKind::Trigger, "d", "pt_osc_ins", false),
-            (ObjectKind::Trigger, "d", "audit", true),
-            (ObjectKind::Trigger, "other", "pt_osc_ins", true),
-            (ObjectKind::Table, "d", "pt_osc_ins", true),
-        ] {
-            let definition = Definition::Known { context: Vec::new(), sql: "CREATE".to_owned() };
-            let snapshot = SchemaSnapshot { objects: [(Object::new(kind, database, name), definition)].into() };
-            assert_eq!(fingerprint_of(snapshot, &objects, "n1").unwrap() != without, counts, "{database}.{name}");
-        }
     }
 }

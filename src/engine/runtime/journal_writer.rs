@@ -622,7 +622,7 @@ async fn wait_for_free_lease(journal: &mut Journal, first: LeaseRow) -> Result<L
 }
 
 fn unusable_journal_failure(error: &ClusterError, settings: &Settings) -> Failure {
-    if let ClusterError::NotReplicated(_) = error {
+    if let ClusterError::NotReplicated(_) | ClusterError::NewerJournal(_) = error {
         return error.clone().into();
     }
     let database = &settings.journal.database;

@@ -36,7 +36,9 @@ pub(crate) fn message(news: News, progress: &RunProgress, text: &str) -> Value {
     };
     let end = progress.end.as_ref().filter(|_| news == News::Finished);
     let next = match end.map(|end| end.outcome.as_str()) {
-        Some("resumable" | "stopped") => Some(RunKind::from(progress.command.as_str()).resume_command()),
+        Some("resumable" | "stopped") => Some(
+            serde_json::from_value::<RunKind>(progress.command.as_str().into()).unwrap_or_default().resume_command(),
+        ),
         Some("unknown") => Some("schema verify"),
         _ => None,
     };

@@ -1,4 +1,4 @@
-//! Reads from the journal what a run has applied, also where an earlier version wrote it.
+//! Reads from the journal what a run has applied.
 
 use std::collections::BTreeMap;
 

@@ -4,20 +4,12 @@
 use std::collections::BTreeSet;
 
 use crate::cluster::{ClusterError, Connector, Session};
-use crate::ddl::handler::unsafe_handler::{MIRROR_HANDLER, WATCH_HANDLER};
-use crate::plan::{GUARD_PREFIX, UNFENCED_ENDING, WatchRecord};
 use crate::sql::TableName;
+use crate::stored::triggers;
 
 /// Each such trigger of a node, as its table and its name.
 pub(crate) async fn on_node(session: &mut Session) -> Result<Vec<(TableName, String)>, ClusterError> {
-    let sql = format!(
-        "SELECT trigger_schema, event_object_table, trigger_name FROM information_schema.triggers WHERE \
-         LEFT(trigger_name, {}) = '{GUARD_PREFIX}' AND (LOCATE('{MIRROR_HANDLER}', action_statement) OR \
-         LOCATE('{WATCH_HANDLER}', action_statement) OR action_statement LIKE '%{}%{UNFENCED_ENDING}')",
-        GUARD_PREFIX.len(),
-        WatchRecord::ClientValue.tag("")
-    );
-    let rows = session.query(&sql).await?;
+    let rows = session.query(&triggers::query()).await?;
     rows.iter().map(|row| Ok((TableName::new(row.get::<String>(0)?, row.get::<String>(1)?), row.get(2)?))).collect()
 }
 

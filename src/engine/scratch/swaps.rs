@@ -17,7 +17,7 @@ use crate::plan::script::passes::{desync, empty_trigger_statement};
 use crate::plan::{Analysis, CopyStage, CopyStep, Method, Plan, ShadowTable};
 use crate::run::Answer;
 use crate::server_error;
-use crate::sql::{Dialect, SessionSetup, hex_text};
+use crate::sql::{Dialect, SessionSetup, hex_text, tokens};
 use crate::verify::indexes::PAUSE_APPLIERS_SQL;
 
 /// Finds the first swap that fails. Returns the place of its first statement in `analyses`, and a sentence on why.
@@ -112,6 +112,10 @@ fn shadow_tables_for_copies(
 ) -> Option<Vec<ShadowTable>> {
     let mut tables = tables.to_vec();
     for table in &mut tables {
+        // A rehearsal must not write files into the folders of real tables.
+        if table.alters.iter().any(|alter| tokens(alter, dialect).iter().any(|word| word.is_word(alter, "DIRECTORY"))) {
+            return None;
+        }
         for name in table.table_names() {
             if !rehearsal.is_sure_of(name) {
                 return None;

@@ -16,7 +16,7 @@ pub(crate) struct OwnTrigger {
     pub(crate) name: String,
     /// When the trigger fires, such as `AFTER UPDATE`.
     pub(crate) moment: String,
-    /// The server's text from the DEFINER clause to `FOR EACH ROW`. A swap of format 4 has recorded neither this nor `digest`.
+    /// The server's text from the DEFINER clause to `FOR EACH ROW`. A mere list of triggers has neither this nor `digest`.
     #[serde(default)]
     pub(crate) head: Option<String>,
     /// A digest of all that SHOW CREATE TRIGGER says, except the time.

@@ -128,6 +128,7 @@ fn why_unusable_on_node(shadow: &ShadowTable, connected: &BTreeSet<TableName>, f
     needed.extend(["SUPER", "SET USER"].map(|privilege| (privilege, Level::Everything)));
     needed.extend(facts.is_on("read_only").then_some(("READ_ONLY ADMIN", Level::Everything)));
     needed.extend(facts.is_on("log_bin").then_some(("BINLOG ADMIN", Level::Everything)));
-    let (privilege, on) = needed.into_iter().find(|(privilege, on)| !has_privilege(facts, privilege, on))?;
-    Some(format!("The account lacks {privilege} ON {on}."))
+    needed.retain(|(privilege, on)| !has_privilege(facts, privilege, on));
+    let missing = Vec::from_iter(needed.iter().map(|(privilege, on)| format!("{privilege} ON {on}")));
+    (!missing.is_empty()).then(|| format!("The account lacks {}.", missing.join(", ")))
 }

@@ -12,7 +12,7 @@ use crate::migration::FileSummary;
 use crate::plan::facts::{TableFacts, TableName};
 use crate::plan::{
     AlterStep, Connections, DataCheck, Deletion, Dependent, Idempotence, Job, Keeps, LateCheck, RowWork, Rows, RowsMet,
-    ScratchResult, ShadowColumn, StatementEffect, StatementRole, StatementSource, TableCopy, WantedWatch,
+    ScratchResult, StatementEffect, StatementRole, StatementSource, WantedWatch,
 };
 use crate::sql::Dialect;
 
@@ -122,7 +122,7 @@ pub struct RowChangeFacts {
     pub watches: Vec<WantedWatch>,
 }
 
-/// What the choice between TOI, RSU, shadow column, shadow table and pt-osc needs to know of a statement.
+/// What the choice between TOI, RSU and a shadow table needs to know of a statement.
 #[derive(Clone, Debug)]
 pub struct MethodFacts {
     /// The method that a saved plan has for the statement. It stays while it can run, also where a better one is known.
@@ -149,14 +149,8 @@ pub struct MethodFacts {
     pub rolling: Rolling,
     /// Statements to run instead of a refused one, so that guard triggers can enforce more of the conditions in `rolling`.
     pub preparation: Option<Preparation>,
-    /// How to make the change with shadow columns, where that is possible.
-    pub shadow_column: Option<ShadowColumn>,
-    /// Why shadow columns are not possible, as a fragment of a message.
-    pub no_shadow: Option<String>,
     /// The statement as a shadow table would run it, or why none can. `None` for anything but ALTER TABLE.
     pub alter_step: Option<Result<AlterStep, String>>,
-    /// The request for pt-online-schema-change, or why it cannot run this statement. `None` for anything but ALTER TABLE.
-    pub copy: Option<Result<TableCopy, Vec<Reason>>>,
     /// Other ways to make the change, as advice for the user.
     pub alternatives: Vec<Reason>,
 }

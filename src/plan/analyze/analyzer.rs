@@ -19,7 +19,7 @@ use crate::ddl::ast::{Body, CreateSource, Kind, ObjectName, Operation, Scope, St
 use crate::ddl::model::{Applied, Catalog, Column, Lookup};
 use crate::ddl::rewrite::safe_conversions::{is_bytes, is_text};
 use crate::ddl::{
-    Judgement, Moves, OwnValues, Reason, Rollback, ServerProfile, SplitPart, append_members, judge, no_effect_reasons,
+    Judgement, Moves, OwnValues, Rollback, ServerProfile, SplitPart, append_members, judge, no_effect_reasons,
     own_values, preparation, rollback, rolling, split,
 };
 use crate::dml::{Change, Name, Routine, SessionUse, Verb, change_among};
@@ -34,9 +34,9 @@ use crate::plan::rewrite::create_select::{
 use crate::plan::row_checks::round_trip::altered_values;
 use crate::plan::{
     AlterStep, Analysis, DataCheck, DataConcerned, Deletion, Idempotence, Job, Keeps, LateCheck, Link, MethodFacts,
-    Parent, PartOf, RowChangeFacts, RowWork, Rows, RowsMet, ScratchResult, SessionStep, ShadowColumn, StatementEffect,
-    StatementRole, StatementSource, TableCopy, Values, WantedWatch, alternatives, data_checks, limits, needs, role,
-    side_effect, table_copy, time_limit_override_offset,
+    Parent, PartOf, RowChangeFacts, RowWork, Rows, RowsMet, ScratchResult, SessionStep, StatementEffect, StatementRole,
+    StatementSource, Values, WantedWatch, alternatives, data_checks, limits, needs, role, side_effect,
+    time_limit_override_offset,
 };
 use crate::sql::{Dialect, Position};
 use crate::usage::Program;
@@ -107,8 +107,6 @@ pub(crate) struct StatementAnalyzer<'c> {
     analyses: Vec<Analysis>,
     /// The positions in `analyses` of the statements that destroy data.
     destructive: Vec<usize>,
-    /// The migration has created a trigger, which the backfill of a shadow column might fire for each row.
-    makes_trigger: bool,
     session: SessionState,
     profile: ServerProfile,
     /// The servers' global settings, unaffected by the migration's SET statements.
@@ -134,7 +132,6 @@ impl<'c> StatementAnalyzer<'c> {
             part_of: PartOf { written: 0, number: 1, of: 1 },
             analyses: Vec::new(),
             destructive: Vec::new(),
-            makes_trigger: false,
             session: SessionState::default(),
             profile: profile.clone(),
             global: profile.clone(),
@@ -213,7 +210,6 @@ impl<'c> StatementAnalyzer<'c> {
         analysis.new_trigger = self.triggers.follow(analysis.effect.kind, &analysis.effect.names);
         (analysis.source.written, analysis.source.steps) = (users.map(ToOwned::to_owned), steps);
         (analysis.source.tenant, analysis.inlined) = (tenant.map(ToOwned::to_owned), inlined);
-        self.makes_trigger |= analysis.effect.kind == Kind::CreateTrigger;
         self.destructive.extend((!analysis.data.destroys.is_empty()).then_some(self.analyses.len()));
         self.analyses.push(analysis);
     }
@@ -323,9 +319,7 @@ impl<'c> StatementAnalyzer<'c> {
         let zone = subject.in_zone(self.local.time_zone(), &self.global);
         let carried = self.local.set_statement_prefix(tree);
         judgement.execute.insert_str(0, &carried);
-        let copy = self.copy(written, &applied);
         let session = self.session.sets_to_replay(text, dialect);
-        let shadow = ShadowColumn::of(tree, text, &session, &applied, &self.profile, self.makes_trigger);
         let is_database =
             matches!(&tree.body, Body::Database(def) if def.name.is_some()) || tree.kind == Kind::DropDatabase;
         let is_change = role == StatementRole::Change;
@@ -371,10 +365,7 @@ impl<'c> StatementAnalyzer<'c> {
             rolling: rolling(tree, text, &applied, &self.profile),
             preparation: preparation(tree, text, &applied, dialect),
             alter_step: AlterStep::of(tree, text, &session, &applied, &judgement, &self.profile),
-            no_shadow: shadow.clone().and_then(Result::err),
-            shadow_column: shadow.and_then(Result::ok),
-            alternatives: alternatives(tree, appended, copy.as_ref().and_then(|copy| copy.as_ref().ok())),
-            copy,
+            alternatives: alternatives(tree, appended),
         };
         // CREATE, ALTER or DROP DATABASE gets no default database: that may be the very one that it creates.
         let default = database.filter(|_| !is_database).map(ToOwned::to_owned);
@@ -424,26 +415,6 @@ impl<'c> StatementAnalyzer<'c> {
         }
         let (before, after) = (judged.applied.before.as_deref()?, judged.applied.after.as_deref()?);
         own_values(written.tree, written.text, before, after, written.dialect, self.local.time_zone())
-    }
-
-    /// The request for pt-online-schema-change, or why it cannot run the statement.
-    fn copy(&self, written: Written<'_>, applied: &Applied) -> Option<Result<TableCopy, Vec<Reason>>> {
-        let Written { text, tree, database, .. } = written;
-        let mut copy = table_copy(
-            tree,
-            text,
-            database,
-            &self.session.sets_to_replay(text, written.dialect),
-            applied,
-            &self.profile,
-        )?;
-        if let Ok(copy) = &mut copy {
-            // These row checks run just before the copy, so they are written for the table as the earlier statements leave it.
-            let there = Rows::In(TableName::new(&copy.database, &copy.table), applied.before.clone());
-            let by_then = data_checks_at_run_time(written, applied, &there);
-            copy.guards = by_then.into_iter().filter(|check| check.blind.is_none()).map(|check| check.some()).collect();
-        }
-        Some(copy)
     }
 
     /// Records a row change, and works out its chunks and transaction. `routine` describes it if it is a CALL or a block.

@@ -57,7 +57,7 @@ pub(crate) enum InCopy {
     Needless,
     /// The run gives it to the copy's session.
     Session,
-    /// It decides only the definition, so the empty shadow table is altered under it. pt-osc cannot do that.
+    /// It decides only the definition, so the empty shadow table is altered under it.
     Draft,
     /// It says how the statement's text is read. A copy sends that in utf8mb4.
     Charset,

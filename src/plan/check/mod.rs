@@ -8,8 +8,6 @@ mod balancer;
 mod binlog;
 mod blockers;
 mod catch_up;
-mod copy_table;
-mod copy_tool;
 mod desync;
 mod disk;
 pub(crate) mod filters;
@@ -43,8 +41,8 @@ pub(crate) use quorum::QUORUM;
 pub(crate) use replication::REPLICATION_STOPS;
 use serde::{Deserialize, Serialize};
 
-use super::facts::{CopyFacts, NodeFacts, NodeObservation, TableName, Unseen, seen_nodes};
-use super::{Plan, TableCopy};
+use super::Plan;
+use super::facts::{NodeFacts, NodeObservation, TableName, Unseen, seen_nodes};
 use crate::groups::grouped;
 
 /// When a check runs.
@@ -130,8 +128,6 @@ pub struct CheckInput<'a> {
     pub tables: &'a [TableName],
     /// The node that is about to be taken out of service, at [`Stage::BeforeNode`].
     pub leaving: Option<&'a str>,
-    /// The facts for the checks of pt-online-schema-change; `None` if they were not collected.
-    pub copying: Option<&'a CopyFacts>,
 }
 
 impl<'a> CheckInput<'a> {
@@ -145,14 +141,9 @@ impl<'a> CheckInput<'a> {
         self.leaving.is_some() || self.plan.needs().any(|needs| needs.drains)
     }
 
-    /// Whether any DDL runs in TOI, including the steps of a shadow column or of pt-osc.
+    /// Whether any DDL runs in TOI, including the steps of a copy.
     fn uses_toi(&self) -> bool {
         self.plan.needs().any(|needs| needs.isolates)
-    }
-
-    /// The table copies that pt-online-schema-change is to make.
-    fn copies(&self) -> impl Iterator<Item = &'a TableCopy> {
-        self.plan.statements.iter().filter_map(super::PlannedStatement::copy)
     }
 
     /// Whether a statement names a table that the plan concerns, as far as its words show.
@@ -246,8 +237,6 @@ const CHECKS: &[Check] = &[
     rejoin::CHECK,
     privileges::CHECK,
     binlog::CHECK,
-    copy_tool::CHECK,
-    copy_table::CHECK,
 ];
 
 /// Runs the checks of a stage. Every check that holds leaves one finding as well.

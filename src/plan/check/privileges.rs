@@ -6,9 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{Check, CheckInput, Inspect, Notes, STAGES_BEFORE_RUN, Stage, Verdict};
 use crate::ddl::ast::Kind;
 use crate::plan::accounts::is_read_only;
-use crate::plan::facts::{NodeFacts, TableName};
+use crate::plan::facts::NodeFacts;
 use crate::plan::privileges::routine_word;
-use crate::plan::{AfterDrainTimeout, Level, Method, Need, PlannedStatement, TableCopy, When};
+use crate::plan::{AfterDrainTimeout, Level, Method, Need, PlannedStatement, When};
 use crate::quirk::Quirk;
 
 pub(super) const CHECK: Check = Check {
@@ -138,20 +138,6 @@ impl<'a> MissingGrants<'a> {
                 (None, None) => {}
             }
         }
-        if let Some(new) = statement.shadow_column() {
-            let table = Level::Table(new.table.clone());
-            for privilege in ["SELECT", "TRIGGER", "UPDATE"] {
-                self.require(node, facts, privilege, &table, " The change uses a shadow column.");
-            }
-        }
-        if let Some(copy) = statement.copy() {
-            for (privilege, on) in privileges_for_copy(copy) {
-                self.require(node, facts, privilege, &on, " The copying tool needs it.");
-            }
-            if programs_need_super(facts) {
-                self.require(node, facts, "SUPER", &Level::Everything, reason(&When::Untrusted));
-            }
-        }
     }
 }
 
@@ -208,15 +194,6 @@ fn privileges_for_run(input: &CheckInput<'_>, facts: &NodeFacts) -> Vec<(&'stati
     } else if input.plan.policy.move_pools && input.uses_rsu() {
         rights.push(("CONNECTION ADMIN", " The policy closes clients' sessions (move_pools)."));
     }
-    rights
-}
-
-/// The privileges for pt-osc. Most are on the whole database, because the new table has no name yet.
-fn privileges_for_copy(copy: &TableCopy) -> Vec<(&'static str, Level)> {
-    let beside = ["ALTER", "CREATE", "DELETE", "DROP", "INSERT", "SELECT"]
-        .map(|privilege| (privilege, Level::Database(copy.database.clone())));
-    let mut rights = beside.to_vec();
-    rights.push(("TRIGGER", Level::Table(TableName::new(&copy.database, &copy.table))));
     rights
 }
 

@@ -10,9 +10,6 @@ pub(super) const CHECK: Check = Check {
 };
 
 fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
-    if input.copies().next().is_some() {
-        warn_of_copy_lag(input, notes);
-    }
     if !input.uses_rsu() {
         return;
     }
@@ -38,23 +35,6 @@ fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
                 format!("Whether replicas read the binary log of node {name} could not be seen: {unseen}."),
                 unseen.grant.clone().unwrap_or_default(),
             ),
-        }
-    }
-}
-
-/// Warns that replicas may lag during pt-osc: it writes every row again, and throttles only on the cluster.
-fn warn_of_copy_lag(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
-    for (name, facts) in input.seen() {
-        for replica in facts.replicas.iter().flatten() {
-            notes.warn(
-                name,
-                format!(
-                    "A replica ({}@{}) reads the binary log of node {name}: the copy is replicated to it as well, and \
-                     it may lag.",
-                    replica.user, replica.host
-                ),
-                "With `--max-replica-lag` the copy waits for it.",
-            );
         }
     }
 }

@@ -31,7 +31,7 @@ fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
     }
     // A copy ends with RENAME TABLE. A statement that stands for the user's, as for a kept drop, can be one too.
     let is_rejected = |statement: &&PlannedStatement| match statement.method() {
-        Method::ShadowTable | Method::PtOsc => true,
+        Method::ShadowTable => true,
         Method::Refuse => false,
         _ => is_never_in_row_format(statement.effect.kind) || statement.drops_node_by_node(),
     };

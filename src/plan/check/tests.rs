@@ -48,7 +48,7 @@ fn check(expected: Option<(&str, Verdict)>, break_it: impl FnOnce(&mut NodeObser
     break_it(&mut nodes[1]);
     let plan = rolling_plan();
     let tables = [TableName::new("app", "t")];
-    let input = CheckInput { nodes: &nodes, plan: &plan, balancers: 1, tables: &tables, leaving: None, copying: None };
+    let input = CheckInput { nodes: &nodes, plan: &plan, balancers: 1, tables: &tables, leaving: None };
     let findings = run(Stage::Plan, &input);
     let bad: Vec<&Finding> = findings.iter().filter(|finding| finding.verdict > Verdict::Passed).collect();
     match expected {
@@ -132,7 +132,7 @@ fn a_member_that_nobody_named_is_found() {
         node.facts.as_mut().unwrap().cluster_size = 3;
     }
     let plan = rolling_plan();
-    let input = CheckInput { nodes: &nodes, plan: &plan, balancers: 1, tables: &[], leaving: None, copying: None };
+    let input = CheckInput { nodes: &nodes, plan: &plan, balancers: 1, tables: &[], leaving: None };
     let findings = run(Stage::Plan, &input);
     assert!(findings.iter().any(|finding| finding.check == "membership" && finding.verdict == Verdict::Failed));
 }
@@ -142,7 +142,7 @@ fn a_roll_without_a_balancer_needs_a_word_of_consent() {
     let nodes = [healthy("n1"), healthy("n2"), healthy("n3")];
     let mut plan = rolling_plan();
     let verdict = |plan: &Plan| {
-        let input = CheckInput { nodes: &nodes, plan, balancers: 0, tables: &[], leaving: None, copying: None };
+        let input = CheckInput { nodes: &nodes, plan, balancers: 0, tables: &[], leaving: None };
         worst(&run(Stage::BeforeRun, &input))
     };
     assert_eq!(verdict(&plan), Verdict::Failed);
@@ -158,70 +158,11 @@ fn to_run_a_plan_takes_more_than_to_look() {
     let mut nodes = [healthy("n1"), healthy("n2"), healthy("n3")];
     nodes[2].facts.as_mut().unwrap().grants.clear();
     let plan = rolling_plan();
-    let input = CheckInput { nodes: &nodes, plan: &plan, balancers: 1, tables: &[], leaving: None, copying: None };
+    let input = CheckInput { nodes: &nodes, plan: &plan, balancers: 1, tables: &[], leaving: None };
     assert_eq!(worst(&run(Stage::Plan, &input)), Verdict::Warned);
     let findings = run(Stage::BeforeRun, &input);
     let missing = findings.iter().find(|finding| finding.verdict == Verdict::Unseen).unwrap();
     assert!(missing.saw.contains("n3") && missing.advice.starts_with("GRANT ALTER ON `app`.`t` TO"), "{missing:?}");
-}
-
-/// A plan that copies `app.t`.
-fn copying_plan() -> Plan {
-    let mut plan = rolling_plan();
-    let copy = crate::plan::TableCopy {
-        database: "app".to_owned(),
-        table: "t".to_owned(),
-        alter: "ADD COLUMN c INT".to_owned(),
-        adds_unique: false,
-        guards: Vec::new(),
-        renames_constraints: false,
-    };
-    plan.statements[0].execution = Execution::PtOsc { copy };
-    plan
-}
-
-#[test]
-fn a_copy_needs_its_tool_and_a_table_on_which_nothing_hangs() {
-    let nodes = [healthy("n1"), healthy("n2"), healthy("n3")];
-    let plan = copying_plan();
-    let name = TableName::new("app", "t");
-    let plain =
-        TableFacts { kind: "BASE TABLE".to_owned(), engine: Some("InnoDB".to_owned()), ..TableFacts::default() };
-    let facts = |table: TableFacts| CopyFacts {
-        tool: Ok("3.2.1".to_owned()),
-        tables: [(name.clone(), table)].into(),
-        leftovers: BTreeMap::new(),
-    };
-    let found = |copying: Option<&CopyFacts>| {
-        let input = CheckInput { nodes: &nodes, plan: &plan, balancers: 1, tables: &[], leaving: None, copying };
-        let findings = run(Stage::Plan, &input);
-        let worst = findings.iter().filter(|finding| finding.check.starts_with("copy-")).max_by_key(|it| it.verdict);
-        worst.map(|finding| (finding.verdict, format!("{} {}", finding.saw, finding.advice))).unwrap()
-    };
-    assert_eq!(found(Some(&facts(plain.clone()))).0, Verdict::Passed);
-    assert_eq!(found(None).0, Verdict::Unseen);
-    let gone = CopyFacts { tables: BTreeMap::new(), ..facts(plain.clone()) };
-    assert_eq!(found(Some(&gone)).0, Verdict::Unseen);
-    let missing = Unseen { why: "it is not in PATH".to_owned(), grant: None };
-    let toolless = CopyFacts { tool: Err(missing), ..facts(plain.clone()) };
-    assert_eq!(found(Some(&toolless)).0, Verdict::Failed);
-    let other = CopyFacts { tool: Ok("3.7.0".to_owned()), ..facts(plain.clone()) };
-    assert_eq!(found(Some(&other)).0, Verdict::Warned);
-    let left = CopyFacts { leftovers: [(name.clone(), vec!["_t_old".to_owned()])].into(), ..facts(plain.clone()) };
-    let (verdict, text) = found(Some(&left));
-    assert!(verdict == Verdict::Warned && text.contains("DROP TABLE `app`.`_t_old`;"), "{text}");
-    for (table, word) in [
-        (TableFacts { triggers: vec!["mine".to_owned()], ..plain.clone() }, "mine"),
-        (
-            TableFacts { triggers: vec!["pt_osc_app_t_upd".to_owned()], ..plain.clone() },
-            "DROP TRIGGER `app`.`pt_osc_app_t_upd`;",
-        ),
-        (TableFacts { referred_by: vec![TableName::new("app", "child")], ..plain.clone() }, "app.child"),
-        (TableFacts { engine: Some("Aria".to_owned()), ..plain.clone() }, "Aria"),
-    ] {
-        let (verdict, text) = found(Some(&facts(table)));
-        assert!(verdict == Verdict::Failed && text.contains(word), "{word}: {text}");
-    }
 }
 
 /// The findings of a stage other than passes, each as `name: saw advice`, after `break_it` has changed node n2.
@@ -233,7 +174,7 @@ fn said(stage: Stage, leaving: Option<&str>, plan: &Plan, break_it: impl Fn(&mut
 
 fn of_nodes(nodes: &[NodeObservation], stage: Stage, leaving: Option<&str>, plan: &Plan) -> Vec<(Verdict, String)> {
     let tables = [TableName::new("app", "t")];
-    let input = CheckInput { nodes, plan, balancers: 1, tables: &tables, leaving, copying: None };
+    let input = CheckInput { nodes, plan, balancers: 1, tables: &tables, leaving };
     let findings = run(stage, &input).into_iter().filter(|finding| finding.verdict > Verdict::Passed);
     findings.map(|it| (it.verdict, format!("{}: {} {}", it.check, it.saw, it.advice))).collect()
 }
@@ -484,7 +425,7 @@ fn a_roll_that_no_binary_log_would_get_needs_consent() {
             facts.globals.insert("log_bin".to_owned(), "ON".to_owned());
         }
         let plan = Plan { accepted: accepted.iter().map(ToString::to_string).collect(), ..rolling_plan() };
-        let input = CheckInput { nodes: &nodes, plan: &plan, balancers: 1, tables: &[], leaving: None, copying: None };
+        let input = CheckInput { nodes: &nodes, plan: &plan, balancers: 1, tables: &[], leaving: None };
         run(Stage::BeforeRun, &input).into_iter().find(|finding| finding.check == "binlog").unwrap().verdict
     };
     // SUPER holds BINLOG REPLAY until 11.0.
@@ -504,7 +445,7 @@ fn a_long_turn_needs_time_and_room_to_catch_up() {
         plan.passes = vec![crate::plan::Pass { method: Method::Rsu, statements: vec![plan.statements[0].index] }];
         plan.statements[0].estimate.node_seconds = Some(3600.0);
         plan.accepted = accepted.iter().map(|code| (*code).to_owned()).collect();
-        let input = CheckInput { nodes: &nodes, plan: &plan, balancers: 1, tables: &[], leaving: None, copying: None };
+        let input = CheckInput { nodes: &nodes, plan: &plan, balancers: 1, tables: &[], leaving: None };
         let worst =
             run(Stage::Plan, &input).into_iter().filter(|it| it.check == "catch-up").max_by_key(|it| it.verdict);
         worst.map(|it| (it.verdict, it.saw)).unwrap()

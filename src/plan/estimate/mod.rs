@@ -230,18 +230,9 @@ pub(crate) fn backfill_seconds(amount: Amount, rates: &Rates) -> f64 {
     REPLICATED_CHUNK_SLOWDOWN * rates.costs.copy.of(amount.rows, amount.data)
 }
 
-/// How long writes wait at most, in seconds, while a copying tool runs: the longest gap was 0.12 s under load
+/// How long writes wait at most, in seconds, during a copy: the longest gap was 0.12 s under load
 /// (measured on 10.11.19), for the triggers' and the swap's definitions, which are TOI.
 pub(crate) const COPY_STALL_SECONDS: f64 = 0.1;
-
-/// Seconds that a copying tool needs, `None` when the size is not known: every row goes into a new table and its keys, chunk
-/// after chunk, each replicated, with pauses. That was 2.3 times as slow as the server's own copy (870 MB in 68 s, where a copy
-/// inside the server did 30 MB/s; measured).
-pub(crate) fn copy_seconds(job: &Job, amount: Option<Amount>, memory: Option<f64>, rates: &Rates) -> Option<f64> {
-    const COPY_TOOL_SLOWDOWN: f64 = 2.3;
-    let copy = Job { work: WorkKind::Copy, ..*job };
-    Some(1.0 + COPY_TOOL_SLOWDOWN * copy.seconds(amount, memory, rates)?)
-}
 
 #[cfg(test)]
 mod tests {

@@ -307,7 +307,7 @@ mod tests {
             let (file, state) = word.split_once(':').unwrap_or((word, "applied"));
             ledger.add(Record {
                 id: id(file),
-                state: state.replace("alone", "applied").as_str().into(),
+                state: serde_json::from_value(state.replace("alone", "applied").into()).unwrap(),
                 in_folder: state != "alone",
                 run: "7".into(),
                 at: "noon".into(),

@@ -55,21 +55,12 @@ pub enum FileState {
     Baseline,
     /// The file is pending again: its down migration has run, or the database was emptied.
     Undone,
-    /// A run ended after only some of the file's statements. An unknown state from a later release counts as this, so that a
-    /// person looks.
-    #[serde(other)]
+    /// A run ended after only some of the file's statements.
     Partial,
 }
 
 impl std::fmt::Display for FileState {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         self.serialize(f)
-    }
-}
-
-/// Parses a state as the journal stores it.
-impl From<&str> for FileState {
-    fn from(word: &str) -> Self {
-        serde_json::from_value(word.into()).unwrap_or(Self::Partial)
     }
 }

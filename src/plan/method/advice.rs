@@ -59,8 +59,7 @@ fn options_with_advice(advice: &Reason, given: &Options) -> Option<Options> {
 fn rank(advice: &Reason) -> u8 {
     match ReasonCode::parse(&advice.code) {
         Some(ReasonCode::ChangeTogether | ReasonCode::AppendMembers | ReasonCode::MethodAuto) => 0,
-        Some(ReasonCode::InstallCopyTool | ReasonCode::UseCopyTool) => 1,
-        Some(ReasonCode::ToiInAWindow) => 3,
-        _ => 2,
+        Some(ReasonCode::ToiInAWindow) => 2,
+        _ => 1,
     }
 }

@@ -1,17 +1,13 @@
-//! Advice for a statement that can run in neither TOI nor RSU: a table copy, or the same goal in steps that are each safe.
+//! Advice for a statement that can run by no method: the same goal in steps that are each safe.
 
 use crate::ddl::ast::{Body, Kind, Operation, Statement};
 use crate::ddl::{Judgement, Moves, Reason, parse};
-use crate::plan::{Analysis, Override, Situation, Strategy, TableCopy};
+use crate::plan::Analysis;
 use crate::reason_code::ReasonCode;
 
 /// The alternatives for a statement that is refused. `appended` is the statement with its new members of an ENUM or SET at
-/// the end, `copy` what a copying tool would be asked for.
-pub fn alternatives(
-    statement: &Statement,
-    appended: Option<(String, Judgement)>,
-    copy: Option<&TableCopy>,
-) -> Vec<Reason> {
+/// the end.
+pub fn alternatives(statement: &Statement, appended: Option<(String, Judgement)>) -> Vec<Reason> {
     let alter = match &statement.body {
         Body::AlterTable(alter) => alter,
         Body::TruncateTable { .. } => return vec![delete_instead_advice(), drop_later_advice()],
@@ -23,18 +19,6 @@ pub fn alternatives(
         alter.operations().filter_map(expand_contract_advice).map(|text| Reason::new("expand-and-contract", text));
     found.extend(in_steps);
     found.dedup();
-    if let Some(copy) = copy {
-        let accepts: Vec<String> =
-            copy.conditions().into_iter().map(|condition| format!(" --accept {}", condition.code)).collect();
-        found.push(Reason::new(
-            ReasonCode::UseCopyTool,
-            format!(
-                "Copy the table in chunks with triggers. That takes long and slows writes to the table, but causes no \
-                 long stall: --method pt-osc{}",
-                accepts.concat(),
-            ),
-        ));
-    }
     found
 }
 
@@ -58,40 +42,6 @@ pub(crate) fn convert_engine_first(analysis: &Analysis) -> Option<Reason> {
         rest.join(", ")
     );
     Some(Reason::new(ReasonCode::Split, text))
-}
-
-/// Why neither a shadow column nor a table copy runs a change of columns that is refused.
-pub(crate) fn why_not_online(analysis: &Analysis, situation: &Situation<'_>) -> Vec<Reason> {
-    if situation.wanted != Override::Auto
-        || analysis.methods.shadow_column.is_none() && analysis.methods.no_shadow.is_none()
-    {
-        return Vec::new();
-    }
-    let facts = analysis.effect.tables.first().and_then(|table| situation.sizes.get(table));
-    let has_triggers = facts.is_some_and(|facts| !facts.triggers.is_empty());
-    let mut found = Vec::new();
-    if situation.policy.allows(Strategy::ShadowColumn) {
-        let triggers = has_triggers.then(|| "the backfill would run the table's triggers for each row".to_owned());
-        let unguardable =
-            situation.unguardable.get(&analysis.index).map(|it| format!("it needs triggers. {}", it.text));
-        let why = analysis.methods.no_shadow.clone().or(triggers).or(unguardable);
-        let said = |why: String| format!("A shadow column cannot be used: {}.", why.trim_end_matches('.'));
-        found.extend(why.map(|why| Reason::new("no-shadow-column", said(why))));
-    }
-    if situation.policy.allows(Strategy::PtOsc) {
-        let why = match &analysis.methods.copy {
-            Some(Err(objections)) => Some(objections.iter().map(|it| it.text.as_str()).collect::<Vec<_>>().join(" ")),
-            _ if has_triggers => Some("The copy would not have the table's triggers.".to_owned()),
-            _ if facts.is_some_and(|facts| !facts.referred_by.is_empty()) => {
-                Some("Foreign keys refer to the table, and would follow the old one.".to_owned())
-            }
-            _ => None,
-        };
-        found.extend(
-            why.map(|why| Reason::new("no-table-copy", format!("The table cannot be copied with pt-osc. {why}"))),
-        );
-    }
-    found
 }
 
 fn delete_instead_advice() -> Reason {

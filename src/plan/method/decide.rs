@@ -1,8 +1,8 @@
-//! Chooses a schema change's method (TOI, RSU, shadow column, shadow table or pt-osc) or refuses it, and keeps every reason.
+//! Chooses a schema change's method (TOI, RSU or a shadow table) or refuses it, and keeps every reason.
 
 use super::rejected_writes::{self, WRITES_REJECTED};
-use crate::ddl::{Compatibility, Condition, Reason, Rejection, Verdict, Writes, ZoneUse};
-use crate::plan::{Estimate, Method, Override, Policy, Strategy, TableCopy};
+use crate::ddl::{Compatibility, Condition, Reason, Rejection, Verdict, Writes};
+use crate::plan::{Estimate, Method, Override, Policy, Strategy};
 use crate::reason_code::ReasonCode;
 use crate::text::seconds;
 
@@ -31,8 +31,6 @@ pub struct Question<'a> {
     pub metadata_only: bool,
     /// Why the statement would have different results on different nodes in TOI.
     pub stays_here: Option<&'a Reason>,
-    /// The part of the statement that depends on the time zone.
-    pub zone_use: Option<&'a ZoneUse>,
     /// The stall in seconds of the shortest possible TOI statement.
     pub shortest: f64,
     /// Whether old and new schema can live side by side.
@@ -47,18 +45,10 @@ pub struct Question<'a> {
     pub unguardable: Option<&'a Reason>,
     /// Set where existing rows hold values that fit only one of the two schemas, which rules out RSU.
     pub misfits: Option<&'a Reason>,
-    /// Shadow columns can make the change, and the table has no triggers.
-    pub shadow_column: bool,
     /// Whether a shadow table can make the change, or why not. `None` where the statement copies no table.
     pub shadow_table: Option<&'a Result<(), String>>,
     /// Why a shadow table is to be taken although the statement could roll.
     pub rather_copy: Option<&'a Reason>,
-    /// A shadow column comes before a shadow table: a saved plan has it, or a backfill needs its triggers.
-    pub prefers_shadow_column: bool,
-    /// The request for pt-online-schema-change, or why it cannot run this statement. `None` for anything but ALTER TABLE.
-    pub copy: Option<&'a Result<TableCopy, Vec<Reason>>>,
-    /// Whether pt-online-schema-change is installed; `None` where the table rules it out (triggers, child tables, or unknown).
-    pub copies: Option<bool>,
     /// What TOI would cost: the stall, and where the figure comes from.
     pub toi: Estimate,
     /// By which factor the actual time may exceed the estimate.
@@ -100,16 +90,6 @@ pub(crate) const ROLL_UNSAFE: &str = "roll-unsafe";
 const BRIEF_STALL_FACTOR: f64 = 1.5;
 
 pub fn decide(question: &Question) -> Decision {
-    // Shadow column and pt-osc both create their column or table in TOI, so a definition in the session's own zone rules them
-    // out.
-    let own_zone = question.stays_here.filter(|reason| reason.is(ReasonCode::OwnTimeZone));
-    let no_copy_of = if question.zone_use.is_some_and(|uses| uses.in_definition) { own_zone } else { None };
-    let declined = no_copy_of.map(|reason| Err(vec![reason.clone()]));
-    let question = &Question {
-        shadow_column: question.shadow_column && declined.is_none(),
-        copy: question.copy.map(|copy| declined.as_ref().unwrap_or(copy)),
-        ..*question
-    };
     let toi = toi_verdict(question);
     let rsu = rsu_verdict(question);
     match question.wanted {
@@ -117,12 +97,7 @@ pub fn decide(question: &Question) -> Decision {
         Override::Rsu => overridden(question, Method::Rsu, rsu),
         Override::ShadowTable => match question.shadow_table {
             Some(Ok(())) => overridden(question, Method::ShadowTable, Suitability::yes(shadow_table_reason())),
-            Some(Err(why)) => refuse_copy_method("shadow-table", &[no_shadow_table(why)]),
-            None => automatic(question, toi, rsu),
-        },
-        Override::PtOsc => match question.copy {
-            Some(Ok(copy)) => overridden(question, Method::PtOsc, copy_verdict(copy)),
-            Some(Err(objections)) => refuse_copy_method("pt-osc", objections),
+            Some(Err(why)) => overridden(question, Method::ShadowTable, Suitability::no(no_shadow_table(why))),
             None => automatic(question, toi, rsu),
         },
         Override::Auto => automatic(question, toi, rsu),
@@ -288,18 +263,6 @@ fn conditional_rsu_verdict(question: &Question) -> Suitability {
     }
 }
 
-fn copy_verdict(copy: &TableCopy) -> Suitability {
-    let text = "pt-online-schema-change copies the table in chunks while triggers keep the copy up to date. Then one \
-                statement swaps the tables. It takes long and slows every write to the table, but causes no long stall.";
-    Suitability::yes(Reason::new("copied-online", text)).with_conditions(copy.conditions())
-}
-
-fn shadow_column_reason() -> Reason {
-    let text = "A shadow column of the new type is backfilled while triggers keep it up to date. Then it takes the old column's name. \
-                Only definitions change at once, everywhere.";
-    Reason::new("filled-beside", text)
-}
-
 pub(in crate::plan) fn shadow_table_reason() -> Reason {
     let text = "A shadow table with the new definition is backfilled while triggers mirror each write into it. Then one RENAME swaps \
                 it in. Triggers and foreign keys stay in force. A write that the new definition cannot hold fails from the start. \
@@ -309,13 +272,6 @@ pub(in crate::plan) fn shadow_table_reason() -> Reason {
 
 fn no_shadow_table(why: &str) -> Reason {
     Reason::new("no-shadow-table", format!("The table cannot be copied to a shadow table. {why}"))
-}
-
-/// The refusal for a `--method` that copies the table, on a change that it cannot make.
-fn refuse_copy_method(method: &str, objections: &[Reason]) -> Decision {
-    let mut reasons = objections.to_vec();
-    reasons.push(Reason::new("method-override", format!("--method {method} was given.")));
-    Decision { alternatives: vec![leave_out_method()], ..Decision::new(Method::Refuse, reasons) }
 }
 
 fn leave_out_method() -> Reason {
@@ -361,27 +317,10 @@ fn automatic(question: &Question, toi: Suitability, rsu: Suitability) -> Decisio
         }
         return Decision { guarded: rsu.guarded, ..Decision::new(Method::Rsu, reasons) };
     }
-    let can_fill = question.shadow_column && question.policy.allows(Strategy::ShadowColumn);
-    if can_copy && !(can_fill && question.prefers_shadow_column) {
+    if can_copy {
         return Decision::new(Method::ShadowTable, vec![toi.reason, rsu.reason, shadow_table_reason()]);
     }
-    if can_fill {
-        return Decision::new(Method::ShadowColumn, vec![toi.reason, rsu.reason, shadow_column_reason()]);
-    }
     let (mut alternatives, mut open) = (Vec::new(), Vec::new());
-    if let (Some(Ok(copy)), Some(installed), true) =
-        (question.copy, question.copies, question.policy.allows(Strategy::PtOsc))
-        && unaccepted_codes(&copy.conditions(), question.accepted).next().is_none()
-    {
-        if installed {
-            let answer = copy_verdict(copy);
-            let reasons = vec![toi.reason, rsu.reason, answer.reason];
-            return Decision { conditions: answer.conditions, ..Decision::new(Method::PtOsc, reasons) };
-        }
-        let text = "Install Percona Toolkit on this machine (apt-get install percona-toolkit) and run the same command \
-                    again: its pt-online-schema-change copies the table in chunks without a long stall.";
-        alternatives.push(Reason::new(ReasonCode::InstallCopyTool, text));
-    }
     if rsu.reason.code == WRITES_REJECTED || rsu.reason.is(ReasonCode::RollConditionsOpen) {
         let codes: Vec<String> = unaccepted_codes(&rsu.conditions, question.accepted).map(ToOwned::to_owned).collect();
         let open_ones = rsu.conditions.iter().filter(|it| codes.contains(&it.code) && it.code != WRITES_REJECTED);
@@ -408,9 +347,7 @@ fn automatic(question: &Question, toi: Suitability, rsu: Suitability) -> Decisio
         ));
     }
     let mut reasons = vec![toi.reason, rsu.reason];
-    if question.policy.allows(Strategy::ShadowTable)
-        && let Some(Err(why)) = question.shadow_table
-    {
+    if let Some(Err(why)) = question.shadow_table {
         reasons.push(no_shadow_table(why));
     }
     Decision { alternatives, open, ..Decision::new(Method::Refuse, reasons) }
@@ -421,7 +358,6 @@ fn overridden(question: &Question, method: Method, answer: Suitability) -> Decis
     let wanted = match method {
         Method::Rsu => "rsu",
         Method::ShadowTable => "shadow-table",
-        Method::PtOsc => "pt-osc",
         _ => "toi",
     };
     let asked = Reason::new("method-override", format!("--method {wanted} was given."));
@@ -497,7 +433,6 @@ mod tests {
         let decision = decide(&Question {
             metadata_only: case.metadata_only,
             stays_here: None,
-            zone_use: None,
             rejections: &case.rejections,
             roll_seconds: Some(30.0),
             shortest: 0.02,
@@ -505,12 +440,8 @@ mod tests {
             promises: &promises,
             unguardable: case.unguardable.as_ref(),
             misfits: case.misfits.as_ref(),
-            shadow_column: false,
             shadow_table: None,
             rather_copy: None,
-            prefers_shadow_column: false,
-            copy: None,
-            copies: None,
             toi: Estimate { stall_seconds: case.stall, ..Estimate::default() },
             uncertainty: 2.0,
             policy: &Policy { max_stall, forbid: case.forbid, ..Policy::default() },

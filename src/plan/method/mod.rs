@@ -1,8 +1,8 @@
-//! The choice between TOI, RSU, a shadow column, a shadow table and pt-osc, what each of them needs, and the passes.
+//! The choice between TOI, RSU and a shadow table, what each of them needs, and the passes.
 //!
 //! With `-v`, the plan first says why other methods do not fit. Its last reason is the one for the choice: `toi-brief`,
-//! `stall-within-policy`, `taken-apart`, `roll-safe`, `roll-guarded`, `roll-conditions-accepted`, `filled-beside`,
-//! `copied-beside` or `copied-online`. If ENUM or SET members go between old ones, the plan offers a statement that
+//! `stall-within-policy`, `taken-apart`, `roll-safe`, `roll-guarded`, `roll-conditions-accepted` or
+//! `copied-beside`. If ENUM or SET members go between old ones, the plan offers a statement that
 //! appends them instead (`append-members`).
 //!
 //! Neighbouring RSU statements share one roll if they concern different tables or are safe for any rows. One that needs a
@@ -30,9 +30,7 @@ pub(crate) mod copy;
 pub(crate) mod decide;
 pub(crate) mod guard_triggers;
 pub(crate) mod passes;
-pub(crate) mod pt_osc;
 pub(crate) mod rejected_writes;
-pub(crate) mod shadow_column;
 pub(crate) mod temporary_names;
 #[cfg(test)]
 mod tests;

@@ -17,7 +17,7 @@ pub(crate) const SWAP_BACK_TABLE_PREFIX: &str = "galera_schema_shadow_k";
 /// The triggers that a run makes, by what their names tell. Stopped runs hold such names, so their form must stay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum TriggerKind {
-    /// Rejects values that only one schema can hold, on all nodes or on the changed ones. Or it keeps a shadow column current.
+    /// Rejects values that only one schema can hold, on all nodes or on the changed ones.
     Guard,
     /// Records the writes of clients for a replay, or rejects them behind a fence or the LOCK TABLES of a migration tool.
     Watch,

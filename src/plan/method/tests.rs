@@ -46,7 +46,7 @@ fn the_cases_of_the_referee_keep_their_plans_on_large_tables() {
 /// A statement's method, cost, reasons and safeguards in one line, and its SQL if that is not the user's.
 fn decision(statement: &PlannedStatement) -> String {
     let seconds = statement.estimate.total_seconds.map_or("?".to_owned(), |seconds| format!("{seconds:.2}"));
-    let mut line = format!("  {} {}, {seconds} s:", statement.index, statement.method().label());
+    let mut line = format!("  {} {}, {seconds} s:", statement.index, statement.method().name());
     line.extend(statement.reasons.iter().map(|reason| format!(" {}", reason.code)));
     line.extend(
         statement.watches.iter().map(|watch| format!(", {} triggers from {}", watch.triggers.len(), watch.from)),
@@ -76,7 +76,7 @@ fn assert_lines(name: &str, lines: &[String]) {
 
 fn described(statement: &PlannedStatement) -> Vec<String> {
     let codes = Vec::from_iter(statement.reasons.iter().map(|reason| reason.code.as_str()));
-    let heading = format!("\n-- {} {}: {}", statement.index, statement.method().label(), codes.join(", "));
+    let heading = format!("\n-- {} {}: {}", statement.index, statement.method().name(), codes.join(", "));
     let mut lines = vec![heading, statement.execute.clone()];
     lines.extend(statement.rollback.iter().flat_map(|it| &it.sql).map(|sql| format!("-- rollback\n{sql}")));
     lines.extend(statement.conversion_window().map(|window| format!("-- conversion window {}", window.setting)));

@@ -12,7 +12,6 @@ use super::files::planned::{FileState, PlannedFile};
 use super::{LeftTable, Method, Plan, PlannedStatement};
 use crate::ddl::Lost;
 use crate::ddl::ast::{Class, Kind};
-use crate::reason_code::ReasonCode;
 use crate::sql::{Dialect, TableName, tokens};
 
 /// Accepting this code reverts a run of which something cannot come back.
@@ -142,9 +141,7 @@ impl Revert {
 /// The definitions that the `applied` statements have left, as far as their rehearsal has shown them, each with the
 /// number of its last statement.
 pub(crate) fn definitions_left_by<'p>(applied: &[&'p PlannedStatement]) -> Vec<(usize, &'p LeftTable)> {
-    // pt-osc renames constraints, and a swap back brings an old table in. A rehearsal shows neither.
-    let is_unforeseen = |it: &&PlannedStatement| it.method() == Method::PtOsc || it.is_decided_by(ReasonCode::SwapBack);
-    if applied.iter().any(is_unforeseen) {
+    if applied.iter().any(|it| it.escapes_rehearsal()) {
         return Vec::new();
     }
     let mut found = Vec::new();

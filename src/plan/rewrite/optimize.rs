@@ -20,7 +20,7 @@ impl Analyzer<'_> {
         if analyses.iter().all(|it| it.effect.kind != Kind::OptimizeTable) {
             return Ok(None);
         }
-        let wants_copy = matches!(situation.wanted, Override::ShadowTable | Override::PtOsc);
+        let wants_copy = situation.wanted == Override::ShadowTable;
         let needs_copy = |statement: &PlannedStatement| match statement.method() {
             Method::Refuse => true,
             Method::Rsu => wants_copy || situation.against_roll.is_some(),

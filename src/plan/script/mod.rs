@@ -2,7 +2,7 @@
 //!
 //! No run reads it. `tests/live/script.rs` holds both against the nodes' general logs.
 //!
-//! A planned script shows a chunk without the locking by which it gives way to clients. It only names the work of pt-osc, and the
+//! A planned script shows a chunk without the locking by which it gives way to clients. It only names the
 //! drop of a table that an earlier run keeps. A run can differ from it without a mark:
 //!
 //! - It repeats a statement that finds its table in use.

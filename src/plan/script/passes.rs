@@ -9,8 +9,8 @@ use crate::ddl::parse;
 use crate::dml::Chunks;
 use crate::ordering::{AWAITING_DROP_PREFIX, Ddl, SMALL_FILE_BYTES, TableGraph, can_hang};
 use crate::plan::{
-    GUARD_PREFIX, GuardObject, PassStep, Plan, PlannedStatement, SWAP_BACK_TABLE_PREFIX, ShadowColumn,
-    WRITTEN_KEYS_TABLE, may_insert_rows,
+    GUARD_PREFIX, GuardObject, PassStep, Plan, PlannedStatement, SWAP_BACK_TABLE_PREFIX, WRITTEN_KEYS_TABLE,
+    may_insert_rows,
 };
 use crate::sql::{Dialect, SessionSetup, TableName, dialect_after, quote_account, quote_name, quote_text, tokens};
 
@@ -172,11 +172,7 @@ impl Script<'_> {
 
     fn copy(&mut self, statement: &PlannedStatement) {
         self.begin_statement(statement, Route::Toi);
-        if let Some(change) = statement.shadow_column() {
-            self.shadow_column(statement, change);
-        } else if statement.copy().is_some() {
-            self.add_placeholder(statement, "What pt-online-schema-change sends, and the swap of its copy.");
-        } else if !statement.shadow_tables().is_empty() {
+        if !statement.shadow_tables().is_empty() {
             self.shadow_table(statement);
         }
     }
@@ -234,19 +230,6 @@ impl Script<'_> {
                 line.with_run_time_note("How it names the guarded table, whose cached statements may still use it."),
             );
         }
-    }
-
-    fn shadow_column(&mut self, statement: &PlannedStatement, change: &ShadowColumn) {
-        let setup = setup(statement);
-        let line = |route, why: &str, sql: &str| ScriptLine::new(route, why, sql).with_setup(&setup);
-        self.add(line(Route::Toi, &format!("{} Adds the shadow column.", origin(statement)), &change.add));
-        self.lines.push(chunk(line(Route::Rows, "Fills it.", &change.fill), &change.parts));
-        self.create(Route::Local, "Keeps both columns equal.", &setup, &change.triggers);
-        self.lines
-            .push(chunk(line(Route::Rows, "Fills what clients have written since.", &change.fill), &change.parts));
-        self.add(line(Route::Toi, "The swap.", &change.swap));
-        self.drop_triggers("Removes the triggers.", change.triggers.iter());
-        self.add(line(Route::Toi, "Drops the old column.", &change.drop));
     }
 
     fn shadow_table(&mut self, statement: &PlannedStatement) {

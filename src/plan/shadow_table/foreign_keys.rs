@@ -43,7 +43,7 @@ pub enum KeyStage {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum KeyNames {
-    /// From a digest of the name. Stopped runs and kept tables of format 4 have such keys.
+    /// From a digest of the name. Only stored runs and kept tables have such keys.
     #[default]
     Digests,
     /// The name with a suffix. InnoDB follows the keys to a parent in the order of their names, and a DELETE that

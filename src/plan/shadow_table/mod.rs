@@ -36,7 +36,9 @@ pub use keyless::Keyless;
 pub use late_indexes::LateIndexes;
 pub use range_proof::RangeProof;
 pub(in crate::plan) use row_key::cardinality_rank;
+pub(crate) use row_sql::FITS_VARIABLE;
 pub use row_variables::with_row_variables;
+pub(crate) use rows::idle_without_shadow;
 pub use rows::{Mirror, RowCopy};
 pub use step::AlterStep;
 

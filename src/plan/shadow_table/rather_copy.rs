@@ -24,6 +24,6 @@ pub(in crate::plan) fn reason_to_prefer_copy(analysis: &Analysis, situation: &Si
             format!("{why}, so the table is copied. A roll would spare clients a second write for each of theirs.");
         Some(Reason::new(ReasonCode::CannotRoll, text))
     } else {
-        (saved == Some(Method::ShadowTable)).then(|| Reason::new("as-saved", "The saved plan has a shadow table."))
+        saved.is_some_and(Method::swaps).then(|| Reason::new("as-saved", "The saved plan has a copy."))
     }
 }

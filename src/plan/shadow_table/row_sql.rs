@@ -13,7 +13,7 @@ use crate::sql::quote_name;
 /// The alias of the original table in the backfill.
 pub(super) const SOURCE_ALIAS: &str = "t";
 /// The variable in which a trigger notes that the shadow table holds a row exactly.
-pub(super) const FITS_VARIABLE: &str = "galera_schema_fits";
+pub(crate) const FITS_VARIABLE: &str = "galera_schema_fits";
 /// Without strict mode, for a write that has failed under it.
 const NON_STRICT_PREFIX: &str = "SET STATEMENT sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES'";
 

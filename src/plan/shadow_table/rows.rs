@@ -4,10 +4,10 @@ use serde::{Deserialize, Serialize};
 
 use super::keyless::Keyless;
 use super::range_proof::RangeProof;
-use super::row_sql::{FITS_VARIABLE, RowSql, SOURCE_ALIAS};
+use super::row_sql::{RowSql, SOURCE_ALIAS};
 use super::row_variables::with_row_variables;
 use super::{AlterStep, CLAIMS_SUFFIX, UNFIT_SUFFIX, shadow_name};
-use crate::ddl::handler::{Handler, unsafe_handler};
+use crate::ddl::handler::Handler;
 use crate::ddl::model::BaseType;
 use crate::dml::{Chunks, narrowed};
 use crate::plan::facts::TableName;
@@ -34,7 +34,7 @@ pub struct RowCopy {
     pub checksums: String,
     /// The columns of `checksums`, in its order.
     pub compared: Vec<String>,
-    /// How both tables are compared one key range at a time. A run of format 4 has none, and takes `checksums`.
+    /// How both tables are compared one key range at a time. Without that, `checksums` compares them whole.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proof: Option<RangeProof>,
     /// How rows are copied and compared instead, where `parts` has no unique key.
@@ -59,21 +59,10 @@ impl Mirror {
             body: format!("BEGIN {} {body} END", idle_without_shadow(tag)),
         }
     }
-
-    /// The `body` of the mirror trigger of this name, with today's handlers in the place of those of earlier releases.
-    pub(crate) fn with_current_handlers(trigger: &str, body: &str) -> String {
-        let Some((TriggerKind::Mirror | TriggerKind::SwapBackMirror, tag)) = TriggerKind::read(trigger) else {
-            return body.to_owned();
-        };
-        let retry = unsafe_handler::OLD_RETRY_HANDLER_PREFIX
-            .replace("SET STATEMENT", &format!("SET {FITS_VARIABLE} = FALSE; SET STATEMENT"));
-        body.replacen(unsafe_handler::MIRROR_HANDLER, &idle_without_shadow(tag), 1)
-            .replace(unsafe_handler::OLD_RETRY_HANDLER_PREFIX, &retry)
-    }
 }
 
 /// Without its shadow table a trigger does nothing, so one statement starts or ends all mirrors at once.
-fn idle_without_shadow(tag: &str) -> String {
+pub(crate) fn idle_without_shadow(tag: &str) -> String {
     Handler::TableAbsent { database: None, table: &format!("{SHADOW_TABLE_PREFIX}{tag}"), then: "" }.to_string()
 }
 

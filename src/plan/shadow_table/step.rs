@@ -8,7 +8,7 @@ use crate::ddl::model::{Applied, Key, Table, same_name};
 use crate::ddl::{Algorithm, Judgement, ServerProfile, key_definition, parse};
 use crate::plan::facts::TableName;
 use crate::plan::method::copy::OWN_DOCUMENT_IDS;
-use crate::plan::method::copy::session::{Copier, draft_prefix, objections as session_objections, time_zone};
+use crate::plan::method::copy::session::{draft_prefix, objections as session_objections, time_zone};
 use crate::plan::method::copy::values::Values;
 use crate::sql::{Dialect, quote_name};
 use crate::text::thousands;
@@ -65,7 +65,7 @@ impl AlterStep {
             .or_else(|| alter?.ignore.then_some("IGNORE drops rows that violate a key."))
             .or_else(|| alter?.operations().find_map(clause_objection))
             .map(str::to_owned)
-            .or_else(|| session_objections(statement, text, session, profile, Copier::ShadowTable).into_iter().next());
+            .or_else(|| session_objections(statement, text, session, profile).into_iter().next());
         if let Some(objection) = objection {
             return Some(Err(objection));
         }
@@ -138,16 +138,9 @@ fn table_objection(before: &Table, after: &Table) -> Option<&'static str> {
         "A copy does not keep a table's history."
     } else if after.numbers_its_documents() {
         OWN_DOCUMENT_IDS
-    } else if any(has_own_directory) {
-        "It would not be in the table's DATA DIRECTORY."
     } else {
         return None;
     })
-}
-
-fn has_own_directory(table: &Table) -> bool {
-    let partitions = table.partitioning.iter().flat_map(|it| &it.partitions).map(|it| &it.options);
-    partitions.chain([&table.options.others]).flat_map(|it| it.keys()).any(|name| name.contains("directory"))
 }
 
 /// Why a clause is not known to do the same to an empty copy that is filled afterwards.
@@ -166,7 +159,9 @@ fn clause_objection(clause: &Operation) -> Option<&'static str> {
         O::DiscardTablespace | O::ImportTablespace | O::Partition(_) | O::Keys(_) => {
             "The statement works on the files or partitions that the table has now."
         }
-        O::OrderBy(_) => "Its result depends on the order in which the rows are copied.",
+        O::OrderBy(_) => {
+            "The result of ORDER BY depends on the order in which rows are copied. Leave it out: InnoDB keeps rows in the order of the primary key."
+        }
         O::Opaque => "A clause was not understood.",
         O::AddColumn { .. }
         | O::DropColumn { .. }

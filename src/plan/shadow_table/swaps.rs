@@ -44,10 +44,8 @@ impl Analysis {
             _ => false,
         };
         let is_allowed = situation.wanted == Override::ShadowTable || situation.policy.allows(Strategy::ShadowTable);
-        let objection = if !is_allowed && !situation.policy.forbid.contains(&Strategy::ShadowTable) {
-            Some("The policy has `pt-osc` in `forbid`, which forbids shadow tables too.".to_owned())
-        } else if !is_allowed {
-            Some("The policy forbids it (forbid).".to_owned())
+        let objection = if !is_allowed {
+            Some("The policy forbids it: `forbid` has `shadow-table`, or `pt-osc`, which means the same.".to_owned())
         } else if self.dependents.iter().any(|dependent| dependent.stops.is_some()) {
             Some("A trigger uses what the statement takes away.".to_owned())
         } else {
@@ -406,14 +404,6 @@ mod tests {
             assert_eq!(first.method(), Method::ShadowTable, "{sql}");
             assert!(first.shadow_tables().iter().all(|table| table.back.is_some() == why_not.is_none()), "{sql}");
             assert!(why_not.is_none_or(|words| first.why().contains(words)), "{sql}: {}", first.why());
-        }
-    }
-
-    #[test]
-    fn forbidding_pt_osc_forbids_both_copies() {
-        for forbidden in [Strategy::PtOsc, Strategy::ShadowTable] {
-            let plan = planned("ALTER TABLE p MODIFY price DECIMAL(12,1)", &[forbidden]);
-            assert_eq!(plan.statements[0].method(), Method::Refuse);
         }
     }
 

@@ -64,7 +64,7 @@ fn steps_for<'p>(statements: &[&'p PlannedStatement]) -> Vec<PassStep<'p>> {
         }
         Method::Refuse => steps.extend(each().map(PassStep::Refused)),
         Method::Rows => steps.extend(each().map(PassStep::ChangeRows)),
-        Method::ShadowColumn | Method::ShadowTable | Method::PtOsc => {
+        Method::ShadowTable | Method::Retired(_) => {
             steps.push(PassStep::Fill);
             steps.extend(CopyStep::all(first.shadow_tables()).into_iter().map(PassStep::Copy));
             steps.extend([PassStep::Swap, PassStep::CleanUp]);

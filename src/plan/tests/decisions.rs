@@ -201,9 +201,9 @@ fn other_sessions_replay_only_the_constant_variables_that_they_need() {
 
 #[test]
 fn a_roll_without_a_balancer_says_what_forbids_the_copy() {
-    let policy = Policy { forbid: [Strategy::PtOsc].into(), ..Policy::default() };
+    let policy = Policy { forbid: [Strategy::ShadowTable].into(), ..Policy::default() };
     let situation =
         Situation { against_roll: Some("No load balancer is configured"), ..Situation::new("10.11.19", &policy, "") };
     let plan = planned_in(situation, "CREATE TABLE t (id INT PRIMARY KEY, a INT)", "ALTER TABLE t ADD INDEX (a)");
-    assert!(plan.statements[0].why().contains("`pt-osc` in `forbid`, which forbids shadow tables too"));
+    assert!(plan.statements[0].why().contains("`forbid` has `shadow-table`"));
 }

@@ -192,6 +192,7 @@ fn plan_move_replay(changes: &[RowChange], at: usize) -> Option<(BTreeSet<usize>
         copies,
         columns: Vec::new(),
         draws_defaults: false,
+        records_own_writes: false,
     };
     let writes = Writes { update: Some(changed_condition(read)), ..Writes::all() };
     let statements = chain.iter().map(|at| changes[*at].statement).collect();
@@ -343,6 +344,7 @@ fn catch_up(backfills: &[(&RowChange, &Backfill)], updates: Vec<ReplayedUpdate>)
             copies: None,
             columns: Vec::new(),
             draws_defaults: false,
+            records_own_writes: false,
         },
         emptied: BTreeSet::new(),
     })

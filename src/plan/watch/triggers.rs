@@ -2,7 +2,7 @@
 
 use super::replay::changed_condition;
 use super::wanted::{Replayed, Writes};
-use crate::ddl::handler::{Handler, unsafe_handler};
+use crate::ddl::handler::Handler;
 use crate::dml::Chunks;
 use crate::plan::facts::TableName;
 use crate::plan::{GuardObject, OWN_SESSION_VARIABLE, Replay};
@@ -10,8 +10,6 @@ use crate::sql::quote_name;
 
 /// The table in the journal's database into which the triggers write.
 pub(crate) const WRITTEN_KEYS_TABLE: &str = "written_key";
-/// How a trigger of format 8 ends if its fence lets a write to the backfill's own columns pass.
-pub(crate) const UNFENCED_ENDING: &str = ")); END IF; END";
 
 const REJECT_WRITE_SIGNAL: &str = "SIGNAL SQLSTATE 'HY000' SET MYSQL_ERRNO = 1205, MESSAGE_TEXT = 'A schema migration holds this table; \
                       try restarting transaction';";
@@ -93,35 +91,20 @@ impl RecordTable<'_> {
     }
 
     /// The table is absent where the triggers were restored from a dump, without the journal.
-    fn handlers(self) -> String {
+    pub(crate) fn handlers(self) -> String {
         let absent = Handler::TableAbsent { database: Some(self.home), table: WRITTEN_KEYS_TABLE, then: "" };
         let record = format!("{absent} {}", self.insert(WatchRecord::Written, ""));
         format!("{absent} {}", Handler::ColumnGone { record: &record })
     }
-
-    /// The text of a watch trigger that an earlier release has written, with today's handlers and a fence on all that it records.
-    pub(crate) fn made_safe(self, trigger: &str) -> String {
-        let handlers = if trigger.contains(WRITTEN_KEYS_TABLE) { self.handlers() } else { reject_only_handlers() };
-        let trigger = trigger.replacen(unsafe_handler::WATCH_HANDLER, &handlers, 1);
-        match trigger
-            .strip_suffix(UNFENCED_ENDING)
-            .filter(|_| trigger.contains(&WatchRecord::ClientValue.tag(self.watch)))
-        {
-            Some(head) => {
-                format!("{head})); {} END IF; END", reject(&format!("{OWN_SESSION_VARIABLE} IS NULL"), self.watch))
-            }
-            None => trigger,
-        }
-    }
 }
 
 /// A trigger that only rejects writes uses no table. If a column of its key is gone, so is that key.
-fn reject_only_handlers() -> String {
+pub(crate) fn reject_only_handlers() -> String {
     Handler::ColumnGone { record: "" }.to_string()
 }
 
 /// The statement that rejects a write which meets the condition, while the watch's fence is up.
-fn reject(condition: &str, watch: &str) -> String {
+pub(crate) fn reject(condition: &str, watch: &str) -> String {
     format!("IF ({condition}) AND IS_USED_LOCK('{watch}') IS NOT NULL THEN {REJECT_WRITE_SIGNAL} END IF;")
 }
 
@@ -197,24 +180,4 @@ fn after_trigger(
         table.quoted(),
     );
     GuardObject { database: table.database.clone(), name, create }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_trigger_of_format_8_gets_a_fence_on_the_writes_to_new_columns() {
-        let records = RecordTable { home: "home", watch: "w" };
-        let old = format!(
-            "BEGIN IF a THEN DO 0; ELSEIF b THEN {} END IF; END",
-            records.insert(WatchRecord::ClientValue, "f(k)")
-        );
-        let safe = records.made_safe(&old);
-        assert!(
-            safe.ends_with("try restarting transaction'; END IF; END IF; END") && safe.contains("f(k))); IF (@"),
-            "{safe}"
-        );
-        assert_eq!(records.made_safe(&safe), safe);
-    }
 }

@@ -83,7 +83,7 @@ fn total_seconds(statements: &[PlannedStatement]) -> Option<f64> {
 }
 
 fn is_copied(statement: &PlannedStatement, table: &TableName) -> bool {
-    matches!(statement.method(), Method::ShadowTable | Method::PtOsc) && statement.effect.tables.contains(table)
+    statement.method() == Method::ShadowTable && statement.effect.tables.contains(table)
 }
 
 /// Whether statements end so soon that clients can retry until then.
@@ -104,7 +104,7 @@ impl WantedWatch {
     ) -> Outcome {
         let is_large = |one: &PlannedStatement| one.rows().is_some_and(|rows| rows.large);
         // A table copy leaves clients as much time to write as a large backfill does.
-        let copies = within.iter().any(|one| matches!(one.method(), Method::ShadowTable | Method::PtOsc));
+        let copies = within.iter().any(|one| one.method() == Method::ShadowTable);
         let long = within.iter().any(is_large);
         if self.is_needless(within) {
             return Outcome::Unwatched(None);
@@ -266,15 +266,19 @@ impl WantedWatch {
         let within = &within[..last_swap.filter(ends_in_it).unwrap_or(within.len())];
         let of_it = within.iter().filter(|one| one.rows().is_none() && one.effect.tables.contains(&self.table));
         of_it.into_iter().find_map(|one| {
+            let index = one.index;
             let what = match one.method() {
                 Method::ShadowTable => "is copied to a shadow table",
-                Method::PtOsc => "is copied by pt-online-schema-change",
                 _ if one.effect.names.iter().any(|name| name.database != self.table.database) => {
                     "moves to another database"
                 }
                 _ => return None,
             };
-            Some(format!("The table {what} in statement {}, and can have no triggers then.", one.index))
+            Some(format!(
+                "The table {what} in statement {index}, and can have no triggers then. Run statement {index} in a migration \
+                 of its own, before statement {} or after statement {}.",
+                self.from, self.until
+            ))
         })
     }
 

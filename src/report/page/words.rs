@@ -99,9 +99,8 @@ pub(super) fn method(method: Method) -> &'static str {
     match method {
         Method::Rsu => "node by node",
         Method::Toi => "everywhere at once",
-        Method::ShadowColumn => "by a new column",
         Method::ShadowTable => "by a shadow table",
-        Method::PtOsc => "by a copy",
+        Method::Retired(_) => "by a copy",
         Method::Rows => "rows",
         Method::Refuse => "refused",
     }

@@ -22,7 +22,7 @@ pub struct Deploy {
 pub(crate) fn statement_line(plan: &Plan, at: f64, style: Style) -> String {
     let sql = page(&one_line(plan.sent.as_deref().unwrap_or_default()));
     let back = if plan.rolls_back { "undoing " } else { "" };
-    format!("{}  {}  {back}{sql}", clock(at, style), style.bold(plan.main_method().label()))
+    format!("{}  {}  {back}{sql}", clock(at, style), style.bold(plan.main_method().name()))
 }
 
 /// The summary of a deploy that ends with `exit_code`.

@@ -77,7 +77,7 @@ pub(crate) fn tool_statements(statements: &[ToolStatement]) -> String {
         let state =
             run.as_ref().filter(|run| run.state != RunState::Done).map(|run| format!("{}: ", run.outcome_word()));
         let took = run.as_ref().map(|run| format!(", took {}, run {}", seconds(run.took()), run.run));
-        format!("  {number}. {}{sql} ({}{})\n", state.unwrap_or_default(), method.label(), took.unwrap_or_default())
+        format!("  {number}. {}{sql} ({}{})\n", state.unwrap_or_default(), method.name(), took.unwrap_or_default())
     };
     (1..).zip(statements).map(line).collect()
 }
@@ -164,7 +164,7 @@ impl PastStatement {
             None if took.is_empty() || method.swaps() => String::new(),
             None => format!(", took {}", took.join(", ")),
         };
-        format!("{index}. {state}{sql} ({}, predicted {predicted}{each}{took})", method.label())
+        format!("{index}. {state}{sql} ({}, predicted {predicted}{each}{took})", method.name())
     }
 }
 

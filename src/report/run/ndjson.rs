@@ -1,9 +1,7 @@
 //! One event a line.
 
-use serde_json::Value;
-
 use super::{Line, words};
-use crate::event::{Event, Stamped};
+use crate::event::Stamped;
 use crate::report::Style;
 
 /// The event as one line of JSON, with the newline. Each has a `text` for people.
@@ -13,10 +11,6 @@ pub fn ndjson(event: &Stamped) -> String {
         && let Some(Line::Log(text) | Line::Progress(text)) = words(event, Style::plain(u16::MAX))
     {
         line["text"] = text.into();
-    }
-    // Readers of an upgrade know a run without an id by this.
-    if event.run.is_empty() && matches!(event.event, Event::Upgrade { .. }) {
-        line["run"] = Value::Null;
     }
     crate::report::json(&format!("{line}\n")).into_owned()
 }

@@ -226,12 +226,8 @@ pub fn note(event: &Stamped, at: f64) -> Option<Note> {
 fn node_and_stage(event: &Event) -> (Option<&str>, Option<Stage>) {
     let (node, stage) = match event {
         Event::DrainStarted { node } => (node, Some(Stage::Draining)),
-        Event::DdlStarted { node, copy: true, .. } => (node, Some(Stage::Copying)),
         Event::RowsStarted { node, .. } if event.begins_copy() => (node, Some(Stage::Copying)),
         Event::DdlStarted { node, .. } => (node, Some(Stage::Changing)),
-        // The copy is compared with the table before it takes its place.
-        Event::DdlFinished { node, copy: true, error: None, .. } => (node, None),
-        Event::DdlFinished { copy: true, .. } => return (None, Some(Stage::Serving)),
         Event::DdlFinished { node, error: Some(_), .. } => (node, Some(Stage::Failed)),
         Event::DdlFinished { node, .. } | Event::CaughtUp { node, .. } => (node, Some(Stage::CatchingUp)),
         Event::Admitted { node, .. } => (node, Some(Stage::Serving)),

@@ -332,10 +332,6 @@ impl RunProgress {
                 // It may have waited for something.
                 self.doing = format!("statement {statement} works on {node}");
             }
-            Event::DdlFinished { node, copy: true, error: None, .. } => {
-                self.say(node, String::new(), None);
-                self.doing = "comparing the copy with the table".to_owned();
-            }
             Event::DdlFinished { node, statement, seconds, error, .. } => {
                 self.doing = match error {
                     None => {
@@ -536,16 +532,7 @@ mod tests {
         );
         assert_eq!(tell(1.0, Event::DrainStarted { node: node() }).nodes[0].stage, Stage::Draining);
         let sql = String::new();
-        tell(
-            2.0,
-            Event::DdlStarted {
-                node: node(),
-                statement: 1,
-                direction: Direction::Forward,
-                sql: sql.clone(),
-                copy: false,
-            },
-        );
+        tell(2.0, Event::DdlStarted { node: node(), statement: 1, direction: Direction::Forward, sql: sql.clone() });
         let reported = Event::DdlProgress {
             node: node(),
             statement: 1,
@@ -556,26 +543,14 @@ mod tests {
         };
         let at_work = tell(5.0, reported);
         assert_eq!((at_work.nodes[0].stage, at_work.nodes[0].part), (Stage::Changing, Some(0.25)));
-        tell(
-            12.0,
-            Event::DdlFinished {
-                node: node(),
-                statement: 1,
-                seconds: 10.0,
-                error: None,
-                affected_rows: 0,
-                copy: false,
-            },
-        );
+        tell(12.0, Event::DdlFinished { node: node(), statement: 1, seconds: 10.0, error: None, affected_rows: 0 });
         let back = tell(13.0, Event::Admitted { node: node(), seconds: 0.1 });
         assert!(back.nodes[0].done && back.nodes[0].stage == Stage::Serving);
         assert_eq!(back.left(13.0), Some(12.0));
         tell(13.0, Event::Settling { node: node(), seconds: 5.0 });
         tell(18.0, Event::DrainStarted { node: "n2".into() });
-        let second = tell(
-            19.0,
-            Event::DdlStarted { node: "n2".into(), statement: 1, direction: Direction::Forward, sql, copy: false },
-        );
+        let second =
+            tell(19.0, Event::DdlStarted { node: "n2".into(), statement: 1, direction: Direction::Forward, sql });
         assert_eq!(second.nodes[0].stage, Stage::Serving);
         // It takes as long as on the first node.
         assert_eq!(second.nodes[1].progress(24.0), (Some(0.5), Some(5.0)));

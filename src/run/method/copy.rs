@@ -1,24 +1,17 @@
-//! A copy of a table or of columns: fill it, build its late indexes node by node, swap it in on all nodes at once, remove what is left.
+//! A copy of a table: fill it, build its late indexes node by node, swap it in on all nodes at once, remove what is left.
 
 use super::{Steps, clear_blockers_before, take_next_node};
-use crate::plan::Method;
 use crate::run::method_state::{Copying, Reply};
 use crate::run::plan::RunPass;
 use crate::run::state::Problem;
-use crate::run::{Action, Extent, Fault, FaultKind, Goal, Seen, State};
+use crate::run::{Action, Extent, Fault, Goal, Seen, State};
 
 impl Copying {
     /// Whether what exists of the copy is to stay.
-    fn stays(self, state: &State, method: Method) -> bool {
-        let is_whole = self.copy == Extent::Whole;
+    fn stays(self, state: &State) -> bool {
         match (state.goal, &state.fault) {
-            // pt-osc cannot continue a backfill.
-            (Goal::Forward, _) => is_whole || self.swap.is_none() && method != Method::PtOsc,
-            (Goal::Stop, Some(fault)) if method == Method::ShadowTable => {
-                !fault.spoils_copy && self.swap != Some(Reply::Done)
-            }
-            // A session that blocks the swap is no reason to drop a complete copy.
-            (Goal::Stop, Some(fault)) => is_whole && fault.kind == FaultKind::Refused,
+            (Goal::Forward, _) => self.copy == Extent::Whole || self.swap.is_none(),
+            (Goal::Stop, Some(fault)) => !fault.spoils_copy && self.swap != Some(Reply::Done),
             (Goal::Back, _) | (Goal::Stop, None) => false,
         }
     }
@@ -26,7 +19,7 @@ impl Copying {
 
 impl Steps for Copying {
     fn next(&self, state: &State, pass: &RunPass) -> Option<Action> {
-        if self.copy.is_there() && !self.stays(state, pass.method) {
+        if self.copy.is_there() && !self.stays(state) {
             return Some(Action::Tidy);
         }
         if state.goal != Goal::Forward || self.swap.is_some() {
@@ -69,7 +62,7 @@ impl Steps for Copying {
         }
     }
 
-    /// Finds out whether the swap has happened. The old table or column shows that on every node, whatever the server replied.
+    /// Finds out whether the swap has happened. The old table shows that on every node, whatever the server replied.
     fn read(&mut self, state: &mut State, pass: &RunPass, seen: &[Seen], schemas: &[String]) -> Result<(), Problem> {
         // The copy has all statements of the pass applied, so one swap completes them all.
         let all = pass.statements.len();
@@ -81,7 +74,7 @@ impl Steps for Copying {
             state.nodes.iter_mut().for_each(|node| node.done = all);
             self.done(&Action::Swap);
         } else if seen.iter().any(|it| it.swapped) {
-            let problem = Problem::unknown("Some nodes have swapped the tables or columns, and others have not.");
+            let problem = Problem::unknown("Some nodes have swapped the tables, and others have not.");
             return Err(Problem { transient: true, ..problem });
         }
         if state.all_hold(all) {

@@ -62,7 +62,7 @@ fn step_too_long_finding(calendar: &Calendar, step: &PacedStep, now: Timestamp) 
         calendar.window,
         seconds(calendar.longest(now))
     );
-    let advice = "Choose a longer window. `schema plan --calibrate` may narrow the estimate, and a copy (`--method pt-osc`) \
+    let advice = "Choose a longer window. `schema plan --calibrate` may narrow the estimate, and a copy (`--method shadow-table`) \
                   can wait between chunks.";
     Finding::new(WINDOW_CHECK, Verdict::Failed, saw, advice)
 }

@@ -65,8 +65,6 @@ struct Cluster {
     guards_needed: bool,
     /// A second table and triggers that fill it are there.
     copying: bool,
-    /// A partial copy can be continued without being removed first.
-    goes_on: bool,
     /// How many statements the swap of the present pass brings.
     swapped_together: usize,
     /// How many index builds each node owes before that swap.
@@ -185,7 +183,6 @@ impl Cluster {
             window_needed: false,
             guards_needed: false,
             copying: false,
-            goes_on: false,
             swapped_together: 1,
             index_builds: 0,
             old: false,
@@ -338,7 +335,7 @@ impl Cluster {
     fn act(&mut self, action: &Action, base: usize, cancelled: bool, refuses: bool, may_skip: bool) -> Answer {
         let fault = |text: &str| Answer::Failed(Fault::new(FaultKind::Failed, text));
         if let Action::Copy = action {
-            assert!((self.goes_on || !self.copying) && !self.old, "nothing of another copy is left");
+            assert!(!self.old, "nothing of another copy is left");
             self.copying = true;
         }
         if cancelled && action.can_be_cancelled() && !matches!(action, Action::Release { .. }) {
@@ -622,8 +619,6 @@ fn process(
             cancelled = !asked.is_empty();
         }
         let may_skip = machine.state().window_may_skip_nodes();
-        cluster.goes_on =
-            matches!(plan.passes[machine.state().pass].method, Method::ShadowColumn | Method::ShadowTable);
         cluster.index_builds = plan.passes[machine.state().pass].index_builds;
         cluster.swapped_together = plan.passes[machine.state().pass].statements.len();
         let answer = cluster.act(&command.action, base, cancelled, luck == Luck::Refuses, may_skip);
@@ -699,9 +694,7 @@ fn proptest_cases(cases: u32) -> ProptestConfig {
 fn shapes() -> impl Strategy<Value = Vec<(Method, usize, bool)>> {
     let pass = prop_oneof![
         Just((Method::Toi, 1, false)),
-        Just((Method::ShadowColumn, 1, false)),
         (1usize..4).prop_map(|statements| (Method::ShadowTable, statements, false)),
-        Just((Method::PtOsc, 1, false)),
         (1usize..3).prop_map(|statements| (Method::Rows, statements, false)),
         (1usize..4, any::<bool>()).prop_map(|(statements, window)| (Method::Rsu, statements, window)),
     ];

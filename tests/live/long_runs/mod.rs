@@ -282,9 +282,11 @@ async fn a_copy_is_paused_and_held_before_its_swap() -> Result<(), Error> {
     let sandbox = cluster().await;
     let config = &prepared(&sandbox, 100_000).await?;
     let sql = "alter table app.t add column b int";
-    let mut run =
-        Run::start(config, &["apply", "--method", "pt-osc", "--throttle", "1%", "--hold-before", "swap", "-e", sql]);
-    run.event("ddl_started");
+    let mut run = Run::start(
+        config,
+        &["apply", "--method", "shadow-table", "--throttle", "1%", "--hold-before", "swap", "-e", sql],
+    );
+    run.event("rows_started");
     says(config, &["pause"], 0, "The copy and its triggers stay");
     run.waits("pause", "the next chunk of statement 1");
     // A stop would throw the copy away.

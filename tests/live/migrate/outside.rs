@@ -196,10 +196,6 @@ async fn habits_of_drivers() -> Result<(), Error> {
     assert!(said.contains("\t/nonexistent\n") && said.contains("Cipher in use is TLS"), "{said}");
 
     let quoted = "set sql_mode = 'ANSI_QUOTES,STRICT_ALL_TABLES'; alter table \"job\" modify uid bigint default null";
-    assert_says(
-        &through_it(&["--method", "pt-osc"], &script(&sandbox, "habits", quoted)).expect_code(1),
-        &["ANSI_QUOTES"],
-    );
     let copied = through_it(&["--method", "shadow-table"], &script(&sandbox, "habits", quoted)).expect_code(0);
     assert_says(&copied, &["swapped habits.job"]);
 

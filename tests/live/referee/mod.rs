@@ -117,7 +117,7 @@ fn generated(first: u64, count: u64) -> trial::Trial {
 
 async fn first_seeds_leave_the_same_rows() -> Result<(), String> {
     let totals = trial::Trial { clusters: 2, shrinking: 6, ..generated(1, QUICK) }.run().await;
-    for method in ["toi", "rsu", "guards", "new-column", "shadow-table", "rows", "parts"] {
+    for method in ["toi", "rsu", "guards", "shadow-table", "rows", "parts"] {
         assert!(totals.has_used(method), "nothing has run by {method}\n{}", totals.table());
     }
     conclude(&totals, MUST_RUN)

@@ -18,23 +18,20 @@ pub struct Method {
 const TINY: &str = "max_stall = \"1ms\"";
 const TOI: Method = Method { name: "toi", policy: &["max_stall = \"1h\""], rows: &[20, 60, 200] };
 const RSU: Method = Method { name: "rsu", policy: &[TINY], rows: &[60, 200] };
-const NEW_COLUMN: Method =
-    Method { name: "new-column", policy: &[TINY, "forbid = [\"rsu\", \"shadow-table\"]"], rows: &[60, 200, 600] };
-const COPY: &[&str] = &[TINY, "forbid = [\"rsu\", \"new-column\"]"];
-/// The first chunk of either copy has 1,000 rows.
-const SHADOW_TABLE: Method = Method { name: "shadow-table", policy: COPY, rows: &[100, 200, 1300] };
-const PT_OSC: Method = Method { name: "pt-osc", ..SHADOW_TABLE };
+/// The first chunk of a copy has 1,000 rows.
+const SHADOW_TABLE: Method =
+    Method { name: "shadow-table", policy: &[TINY, "forbid = [\"rsu\"]"], rows: &[100, 200, 1300] };
 /// Under this policy more than 1,000 rows are divided. The largest size is for builds that divide from 5,000.
 const PARTS: Method = Method { name: "parts", policy: &[TINY], rows: &[1200, 1200, 1200, 1600, 5600] };
 
 /// Seeds take these in turn. The cheap ones come more often.
-const TURNS: [&Method; 10] = [&TOI, &RSU, &PARTS, &TOI, &NEW_COLUMN, &TOI, &SHADOW_TABLE, &RSU, &TOI, &PARTS];
+const TURNS: [&Method; 10] = [&TOI, &RSU, &PARTS, &TOI, &SHADOW_TABLE, &TOI, &SHADOW_TABLE, &RSU, &TOI, &PARTS];
 
 impl Method {
     /// The method that `--method` forces under this name.
     pub fn forced(name: &str) -> &'static Self {
-        let found = [&SHADOW_TABLE, &PT_OSC].into_iter().find(|method| method.name == name);
-        found.unwrap_or_else(|| panic!("the referee forces shadow-table or pt-osc, not `{name}`"))
+        assert_eq!(name, SHADOW_TABLE.name, "the referee forces no other method");
+        &SHADOW_TABLE
     }
 }
 

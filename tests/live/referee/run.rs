@@ -211,9 +211,7 @@ impl Run {
             ("toi", "\"toi_sent\""),
             ("rsu", "\"rsu_proven\""),
             ("guards", "\"kind\":\"guarded\""),
-            ("new-column", "galera_schema_new_"),
             ("shadow-table", "galera_schema_shadow_"),
-            ("pt-osc", "\"copy\":true"),
             ("rows", "\"rows_started\""),
         ];
         let events = self.events.replace("galera_schema_shadow_discarded", "");

@@ -4,8 +4,13 @@ use std::path::PathBuf;
 
 use galera_schema::sandbox::{Node, Sandbox};
 
+use galera_schema::plan::FORMAT;
+
+use super::Release;
 use crate::running::{assert_all_home, definition};
 use crate::support::{all_caught_up, database, schema};
+
+pub const LAST_WITH_RETIRED_METHODS: u32 = 9;
 
 pub struct Case {
     pub name: &'static str,
@@ -14,7 +19,7 @@ pub struct Case {
     /// Lines under `[policy]`.
     policy: &'static str,
     options: &'static [&'static str],
-    sql: &'static str,
+    pub sql: &'static str,
     rows: u32,
     /// Gives a row on the second node when the run is half-way.
     pub half_way: &'static str,
@@ -168,6 +173,20 @@ pub fn config(sandbox: &Sandbox, policy: &str) -> PathBuf {
 }
 
 impl Case {
+    /// Whether the format is one that has been recorded with this case.
+    pub fn is_in(&self, release: Release) -> bool {
+        (self.since..=if self.is_retired() { LAST_WITH_RETIRED_METHODS } else { FORMAT - 1 }).contains(&release.0)
+    }
+
+    pub fn is_retired(&self) -> bool {
+        matches!(self.name, "pt-osc" | "new-column")
+    }
+
+    /// Its policy has left only the shadow column.
+    pub fn has_no_method_today(&self) -> bool {
+        self.name == "new-column"
+    }
+
     pub async fn set_up(&self, sandbox: &Sandbox) {
         set_up(sandbox, "app", self.rows).await;
     }

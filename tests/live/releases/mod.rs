@@ -1,15 +1,16 @@
-//! What earlier releases wrote, and what programs may rely on in them: `fixtures/releases/NUMBER`.
+//! What earlier releases wrote: `fixtures/releases/NUMBER`.
 //!
 //! A test that writes and reads with one binary cannot see a renamed field. These files were recorded with the released
 //! binaries (`tests/tools/record-release`), and are never edited.
 
 mod cases;
 mod cluster_state;
-mod interface;
 mod progress;
 mod record;
+mod retired;
 mod saved_plans;
 mod stored_runs;
+mod user_files;
 
 use std::path::{Path, PathBuf};
 
@@ -31,15 +32,16 @@ pub fn tests() -> Vec<Test> {
     let mut tests = vec![
         test!(Script, record::record),
         test!(Script, progress::record_progress),
-        test!(Offline, interface::commands_and_flags_are_still_there),
-        test!(Full, interface::json_fields_are_still_there),
+        test!(Full, stored_runs::a_newer_run_is_refused),
+        test!(Full, retired::a_swapped_copy_is_tidied),
+        test!(Full, retired::a_later_statement_is_planned_again),
     ];
     for release in Release::all() {
         let name = |test: &str| format!("releases::format_{}::{test}", release.0);
         let upgrade_tier = if release.is_newest() { Tier::Full } else { Tier::Long };
         tests.extend([
-            Test::new(Tier::Offline, &name("every_key_is_read"), move || interface::every_key_is_read(release)),
-            Test::new(Tier::Full, &name("the_baseline_holds"), move || interface::the_baseline_holds(release)),
+            Test::new(Tier::Offline, &name("every_key_is_read"), move || user_files::every_key_is_read(release)),
+            Test::new(Tier::Full, &name("the_baseline_holds"), move || user_files::the_baseline_holds(release)),
             Test::new(Tier::Full, &name("finished_runs_are_read"), move || {
                 stored_runs::finished_runs_are_read(release)
             }),
@@ -67,10 +69,11 @@ pub fn tests() -> Vec<Test> {
                 stored_runs::writes_meanwhile_are_replayed(release)
             }));
         }
-        for case in CASES.iter().filter(|case| case.since <= release.0) {
+        for case in CASES.iter().filter(|case| case.is_in(release)) {
             let name = |test: &str| name(&format!("{}_{test}", case.name.replace('-', "_")));
             // The formats between the first and the newest of a case repeat those two, with fewer fields missing.
-            let usual = if release.0 == case.since || release.is_newest() { Tier::Full } else { Tier::Long };
+            let usual =
+                if release.0 == case.since || !case.is_in(Release(release.0 + 1)) { Tier::Full } else { Tier::Long };
             let tier = |test| if QUICK.contains(&(release.0, case.name, test)) { Tier::Quick } else { usual };
             tests.extend([
                 Test::new(tier("plan_runs"), &name("plan_runs"), move || saved_plans::runs(release, case)),

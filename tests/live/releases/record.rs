@@ -8,7 +8,7 @@ use nix::sys::signal::Signal;
 
 use super::cases::{self, CASES, Case};
 use super::cluster_state::{Placeholders, drains, save, save_journal};
-use super::{Release, interface, stored_runs};
+use super::{Release, stored_runs, user_files};
 use crate::resume::Running;
 use crate::sites::site;
 use crate::support::{schema, schema_with, until};
@@ -25,7 +25,7 @@ pub async fn record() -> Result<Completion, Error> {
     // Formats 1 and 2 are not safe with a binary log.
     let sandbox = site(&[Shape::NoBinlog]).await;
     let names = Placeholders::of(&sandbox).await;
-    let cases = || CASES.iter().filter(|case| case.since <= release.0);
+    let cases = || CASES.iter().filter(|case| case.is_in(release));
     for case in cases() {
         case.set_up(&sandbox).await;
         let (config, plan) = (case.config(&sandbox), sandbox.dir().join("plan.json"));
@@ -49,7 +49,7 @@ pub async fn record() -> Result<Completion, Error> {
         schema(&sandbox, &["apply", "--yes", "--keep-dropped", "7d", "-e", drops]).expect_code(0);
         save(&sandbox, &names, release, "kept").await;
     }
-    interface::record(&sandbox, release).await;
+    user_files::record(&sandbox, release).await;
     drop(sandbox);
     upgrade(release).await;
     Ok(Completion::Completed)
@@ -106,7 +106,7 @@ async fn upgrade(release: Release) {
     kill_when(run, async || drains(sandbox).await.contains("galera/n2")).await;
     shorten_journal(sandbox).await;
     save(sandbox, &names, release, "stopped/upgrade").await;
-    release.write("upgrade-fields.txt", &interface::lines(&interface::fields_of_an_upgrade(sandbox)));
+    schema(sandbox, &["upgrade", "resume"]).expect_code(0);
     shorten_journal(sandbox).await;
     finished(sandbox, &names, release, "finished-upgrade");
 }

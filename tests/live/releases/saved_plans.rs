@@ -6,11 +6,17 @@ use sha2::{Digest, Sha256};
 
 use super::Release;
 use super::cases::Case;
+use crate::folders::assert_says;
 use crate::support::{schema_with, shared};
 
 /// The plans that today's version would run in another way, with a word of the difference.
-const REPLANNED: &[(u32, &str, &str)] =
-    &[(2, "rsu-guards", "Statement 1, triggers."), (2, "new-column", "Statement 1, text.")];
+fn difference(release: Release, case: &Case) -> Option<&'static str> {
+    match (release.0, case.name) {
+        (2, "rsu-guards") => Some("Statement 1, triggers."),
+        (_, "pt-osc") => Some("Saved: PT-OSC. Today: SHADOW-TABLE."),
+        _ => None,
+    }
+}
 
 pub async fn runs(release: Release, case: &Case) -> Result<(), Error> {
     let sandbox = shared().await;
@@ -32,9 +38,14 @@ pub async fn runs(release: Release, case: &Case) -> Result<(), Error> {
     plan["basis"]["parts"]["cluster"] = node.status("wsrep_cluster_state_uuid").await?.into();
     plan["basis"]["parts"]["server version"] = node.value("select version()").await?.into();
     let plan = sealed(plan);
-    match REPLANNED.iter().find(|(format, name, _)| (*format, *name) == (release.0, case.name)) {
+    if case.has_no_method_today() {
+        let said = apply(&plan, &["--accept", "replanned"]).expect_code(3);
+        assert_says(&said, &["The policy forbids it"]);
+        return Ok(());
+    }
+    match difference(release, case) {
         None => apply(&plan, &[]).expect_code(0),
-        Some((.., difference)) => {
+        Some(difference) => {
             let said = apply(&plan, &[]).expect_code(3).stderr;
             for words in ["An earlier version", difference, "--accept replanned"] {
                 assert!(said.contains(words), "{said}");

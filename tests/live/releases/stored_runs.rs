@@ -5,10 +5,10 @@ use std::process::Command;
 use galera_schema::sandbox::{Error, Sandbox};
 use serde_json::Value;
 
+use super::Release;
 use super::cases::{Case, REPLAYED_BACKFILL, assert_like_plain, checksum, set_up};
 use super::cluster_state::{Placeholders, load};
-use super::{Release, interface};
-use crate::folders::value;
+use crate::folders::{assert_says, value};
 use crate::servers;
 use crate::support::{PATIENCE, Ran, Shared, all_caught_up, schema, schema_with, shared, until};
 use crate::upgrade::{Site, new, old};
@@ -26,8 +26,36 @@ pub async fn is_resumed(release: Release, case: &Case) -> Result<(), Error> {
     let sandbox = loaded(release, &format!("stopped/{}", case.name)).await;
     let status = schema(&sandbox, &["status"]).stdout;
     assert!(status.contains("schema resume"), "{status}");
-    schema_with(&case.config(&sandbox), &["resume", "--yes"]).expect_code(0);
+    let rows = checksum(&sandbox.nodes()[0], "app").await;
+    let resumed = schema_with(&case.config(&sandbox), &["resume", "--yes"]);
+    if case.has_no_method_today() {
+        assert_says(&resumed.expect_code(5), &["NEW-COLUMN, which is gone", "The policy forbids it"]);
+        case.assert_undone(&sandbox, &rows).await;
+        return Ok(());
+    }
+    resumed.expect_code(0);
     case.assert_done(&sandbox).await;
+    Ok(())
+}
+
+pub async fn a_newer_run_is_refused() -> Result<(), Error> {
+    let sandbox = loaded(Release(9), "stopped/toi").await;
+    let node = &sandbox.nodes()[0];
+    let mark = "update galera_schema.run set plan = json_set(plan, '$.stored_by', json_object('format', 99, 'release', '7.1.0'))";
+    node.execute(mark).await?;
+    let journal = "select concat(count(*), ' ', (select token from galera_schema.lease)) from galera_schema.journal";
+    let before = node.value(journal).await?;
+    for command in [&["resume", "--yes"][..], &["abort", "--yes"], &["apply", "--yes", "-e", "CREATE DATABASE next"]] {
+        assert_says(&schema(&sandbox, command).expect_code(3), &["schema 7.1.0 (format 99)"]);
+    }
+    assert_eq!(node.value(journal).await?, before);
+    node.execute("update galera_schema.run set plan = json_remove(plan, '$.stored_by')").await?;
+    schema(&sandbox, &["resume", "--yes"]).expect_code(0);
+    // The takeover has made it a run of this release.
+    let format = value(&sandbox, "select json_value(plan, '$.stored_by.format') from galera_schema.run").await?;
+    assert_eq!(format, galera_schema::plan::FORMAT.to_string());
+    node.execute("insert into galera_schema.version values (99)").await?;
+    assert_says(&schema(&sandbox, &["apply", "--yes", "-e", "CREATE DATABASE next"]).expect_code(3), &["version 99"]);
     Ok(())
 }
 
@@ -136,7 +164,7 @@ pub async fn upgrade(release: Release) -> Result<(), Error> {
     on_n1("tables", "");
     sandbox.haproxy().unwrap().wait_up(sandbox.nodes(), PATIENCE).await?;
     load(sandbox, &names_of_an_upgrade(sandbox).await, release, "stopped/upgrade").await;
-    interface::assert_all_among(&interface::fields_of_an_upgrade(sandbox), release, "upgrade-fields.txt");
+    schema(sandbox, &["upgrade", "resume"]).expect_code(0);
     site.assert_all_on(new()).await;
     Ok(())
 }

@@ -19,7 +19,7 @@ pub fn tests() -> Vec<Test> {
         test!(Long, around_the_swap_under_writes),
         test!(Long, a_large_table_and_a_kept_one),
         test!(Full, pasted_into_one_client),
-        test!(Long, the_other_methods),
+        test!(Long, a_roll),
     ]
 }
 
@@ -188,24 +188,21 @@ async fn pasted_into_one_client() -> Result<(), String> {
     Ok(())
 }
 
-async fn the_other_methods() -> Result<(), String> {
+async fn a_roll() -> Result<(), String> {
     const TABLE: &str = "CREATE TABLE t (id INT PRIMARY KEY, n INT); INSERT INTO t VALUES (1, 1)";
     const ROLLED: &str = "ALTER TABLE t MODIFY n BIGINT, ADD m INT";
     let sandbox = shared().await;
-    let (any, columns) = (quick_config(&sandbox), crate::new_column::config(&sandbox));
-    for (config, method, change, event, way) in [
-        (&any, "rsu", ROLLED, "ddl_finished", "finish"),
-        (&any, "rsu", ROLLED, "ddl_finished", "undo"),
-        (&any, "rsu", "ALTER TABLE t ADD INDEX (n); ALTER TABLE t ADD INDEX (n, id)", "ddl_finished", "finish"),
-        (&columns, "auto", "ALTER TABLE t MODIFY n VARCHAR(20)", "paused", "undo"),
-        (&any, "pt-osc", CHANGE, "paused", "undo"),
+    let config = quick_config(&sandbox);
+    for (change, way) in [
+        (ROLLED, "finish"),
+        (ROLLED, "undo"),
+        ("ALTER TABLE t ADD INDEX (n); ALTER TABLE t ADD INDEX (n, id)", "finish"),
     ] {
         let expected = expected(&sandbox, TABLE, change).await;
         loaded(&sandbox, DATABASE, TABLE).await;
-        let mut arguments = vec!["apply", "--yes", "-D", DATABASE, "--method", method, "-e", change];
-        arguments.extend(if event == "paused" { &["--hold-before", "swap"][..] } else { &[] });
+        let arguments = ["apply", "--yes", "-D", DATABASE, "--method", "rsu", "-e", change];
         let mut run = Running::in_step(config.path(), &arguments);
-        assert!(run.until(event, 1));
+        assert!(run.until("ddl_finished", 1));
         run.child.kill().unwrap();
         run.child.wait().unwrap();
         repair_and_close(&sandbox, way, &expected).await;

@@ -45,20 +45,12 @@ const fn change(sign: &'static str, method: &'static str, sql: &'static str) -> 
 }
 
 /// Names have capitals where a server with lower-case names takes them.
-pub const CHANGES: [Change; 9] = [
+pub const CHANGES: [Change; 8] = [
     change("toi_sent", "toi", "ALTER TABLE App.Orders ADD paid INT"),
     change("rows_started", "auto", "UPDATE App.Orders SET paid = 100"),
     change("rsu_proven", "rsu", "CREATE INDEX placed ON App.Orders (placed); CREATE INDEX note ON App.Orders (note)"),
     change("window_opened", "rsu", "ALTER TABLE App.Orders MODIFY customer BIGINT UNSIGNED NOT NULL"),
-    Change {
-        policy: "max_stall = '1ms'\nforbid = ['rsu', 'pt-osc']",
-        ..change(
-            "galera_schema_new_",
-            "auto",
-            "ALTER TABLE App.Kinds MODIFY kind ENUM('draft', 'open', 'paid') NOT NULL",
-        )
-    },
-    change("\"copy\":true", "pt-osc", "ALTER TABLE App.Orders ADD sent INT, FORCE"),
+    change("galera_schema_shadow_", "shadow-table", "ALTER TABLE App.Orders ADD sent INT, FORCE"),
     change("toi_sent", "auto", "CREATE TRIGGER App.Stamp BEFORE INSERT ON App.Orders FOR EACH ROW SET NEW.sent = 0"),
     change(
         "toi_sent",

@@ -15,8 +15,6 @@ pub struct Change {
     /// `apply`, `migrate`, `revert`, `restore` or `purge`.
     pub command: &'static str,
     arguments: Vec<String>,
-    /// Lines for `[policy]`.
-    policy: &'static str,
     sql: String,
 }
 
@@ -42,15 +40,10 @@ impl Change {
         self
     }
 
-    pub fn under(self, policy: &'static str) -> Self {
-        Self { policy, ..self }
-    }
-
     /// What the program prints goes to the file `output`, where it can be read also when the program never ends.
     pub async fn run(&self, sandbox: &Sandbox, output: &Path) -> Outcome {
         let mut config: toml::Table = std::fs::read_to_string(sandbox.schema_toml()).unwrap().parse().unwrap();
-        let policy: toml::Table = format!("settle = '0s'\n{}", self.policy).parse().unwrap();
-        config["policy"].as_table_mut().unwrap().extend(policy);
+        config["policy"].as_table_mut().unwrap().insert("settle".to_owned(), "0s".into());
         let folder = tempfile::tempdir().unwrap();
         std::fs::write(folder.path().join("schema.toml"), config.to_string()).unwrap();
         std::fs::write(folder.path().join("change.sql"), &self.sql).unwrap();
@@ -90,9 +83,6 @@ impl fmt::Display for Change {
         write!(f, "{}", self.command)?;
         for argument in &self.arguments {
             write!(f, " {argument}")?;
-        }
-        if !self.policy.is_empty() {
-            write!(f, " [{}]", self.policy.replace('\n', ", "))?;
         }
         write!(f, "  {}", self.sql.replace('\n', " "))
     }

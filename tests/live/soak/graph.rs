@@ -128,11 +128,6 @@ impl Graph {
         graph
     }
 
-    /// A table that every method takes: it has no trigger, no child, and a name in ASCII.
-    pub fn plain_log(&self) -> &Name {
-        &self.audits[0].log
-    }
-
     pub fn disposable_log(&self) -> &Name {
         &self.audits[1].log
     }

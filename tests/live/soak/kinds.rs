@@ -15,7 +15,7 @@ pub struct Series {
 pub type Kind = fn(&Graph, &mut Dice) -> Series;
 
 /// Name, weight and kind. As in real migrations, most are cheap.
-const KINDS: [(&str, usize, Kind); 22] = [
+const KINDS: [(&str, usize, Kind); 20] = [
     ("index", 18, index),
     ("column", 18, column),
     ("maintenance", 10, maintenance),
@@ -32,10 +32,8 @@ const KINDS: [(&str, usize, Kind); 22] = [
     ("revert", 3, revert),
     ("rsu", 1, rsu),
     ("guards", 1, guards),
-    ("shadow-column", 1, shadow_column),
-    ("shadow-table", 3, shadow_table),
+    ("shadow-table", 5, shadow_table),
     ("swap-back", 1, swap_back),
-    ("pt-osc", 1, pt_osc),
     ("backfill", 1, backfill),
     ("to-innodb", 1, to_innodb),
 ];
@@ -74,12 +72,6 @@ impl Series {
     /// Forces the method of the first change. The way back stays cheap.
     fn by(mut self, method: &str) -> Self {
         self.changes[0] = self.changes[0].clone().with(&["--method", method]);
-        self
-    }
-
-    /// Gives the first change a policy, for the methods that `--method` cannot force.
-    fn under(mut self, policy: &'static str) -> Self {
-        self.changes[0] = self.changes[0].clone().under(policy);
         self
     }
 }
@@ -284,11 +276,6 @@ fn guards(graph: &Graph, dice: &mut Dice) -> Series {
     Series::of_clauses(dice.one_of(&graph.tables), dice, &["ADD note INT, FORCE", "DROP note"]).by("rsu")
 }
 
-fn shadow_column(graph: &Graph, dice: &mut Dice) -> Series {
-    Series::of_clauses(graph.plain_log(), dice, &["MODIFY size VARCHAR(20)", "MODIFY size INT"])
-        .under("max_stall = '1ms'\nforbid = ['rsu', 'shadow-table']")
-}
-
 fn shadow_table(graph: &Graph, dice: &mut Dice) -> Series {
     Series::of_clauses(any_table(graph, dice), dice, &["MODIFY size BIGINT", "MODIFY size INT"]).by("shadow-table")
 }
@@ -297,10 +284,6 @@ fn swap_back(graph: &Graph, dice: &mut Dice) -> Series {
     let table = dice.one_of(&graph.tables);
     let widen = Change::apply(format!("ALTER TABLE {table} MODIFY size BIGINT")).with(&["--keep-old", "1h"]);
     Series { table: table.clone(), changes: vec![widen, Change::command("revert")] }.by("shadow-table")
-}
-
-fn pt_osc(graph: &Graph, dice: &mut Dice) -> Series {
-    Series::of_clauses(graph.plain_log(), dice, &["ADD note INT", "DROP note"]).by("pt-osc")
 }
 
 fn backfill(graph: &Graph, dice: &mut Dice) -> Series {

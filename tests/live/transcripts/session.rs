@@ -73,8 +73,8 @@ impl<'a> Session<'a> {
     fn program(&self, arguments: &[&str], migration: &str) -> Result<Command, Trouble> {
         let mut command = Command::from(support::program());
         command.args(arguments).current_dir(&self.folder).stdin(Stdio::null()).kill_on_drop(true);
-        // Lines are not folded, and pt-osc is not found, whether it is installed or not.
-        command.env("COLUMNS", "2000").env("PATH", "/nonexistent");
+        // Lines are not folded.
+        command.env("COLUMNS", "2000");
         if !migration.is_empty() {
             self.write(MIGRATION, migration)?;
             command.args(["--database", DATABASE, MIGRATION]);

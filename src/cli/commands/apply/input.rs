@@ -13,10 +13,11 @@ use crate::engine::planner::{self, Planned};
 use crate::engine::runtime::pacer;
 use crate::engine::{self, Signals};
 use crate::failure::{ExitCode, Failure};
-use crate::plan::{Plan, SavedPlan};
+use crate::plan::Plan;
 use crate::report;
 use crate::run::Ending;
 use crate::run::pacing::Pacing;
+use crate::stored::SavedPlan;
 
 /// Where the plan comes from.
 enum Source {

@@ -3,7 +3,8 @@
 use super::stages::refuse_what_is_refused;
 use crate::cli::input::read_file;
 use crate::failure::Failure;
-use crate::plan::{Difference, Plan, REPLANNED, SavedPlan};
+use crate::plan::Plan;
+use crate::stored::{Difference, REPLANNED, SavedPlan};
 
 pub(super) fn read_plan(path: &std::path::Path) -> Result<SavedPlan, Failure> {
     let saved = SavedPlan::read(&read_file(path)?).map_err(|error| {

@@ -24,7 +24,7 @@ impl How {
         match self {
             Self::Idle => "-",
             Self::Applied(Method::Refuse) => "refused",
-            Self::Applied(method) => method.label(),
+            Self::Applied(method) => method.name(),
             Self::Plain => "plain TOI",
         }
     }

@@ -1,6 +1,6 @@
 //! Runs a large DELETE HISTORY in steps of BEFORE SYSTEM_TIME. A step that is repeated finds nothing, so no progress is marked.
 
-use super::sweep::run_with_retries;
+use super::run_with_retries;
 use crate::cluster::ClusterError;
 use crate::cluster::facts::row_history;
 use crate::dml::DeleteHistory;

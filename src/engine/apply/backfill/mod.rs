@@ -34,7 +34,6 @@ pub(super) mod ranges;
 mod retries;
 mod scan;
 mod scope;
-mod sweep;
 pub(super) mod table_copy;
 pub(super) mod throttle;
 mod trial_run;
@@ -49,7 +48,6 @@ pub(crate) use marks::{Stage, forget_mark, stage_of};
 pub(crate) use retries::Retries;
 pub(super) use retries::is_lock_conflict;
 use scope::Scope;
-pub(crate) use sweep::{run_with_retries, sweep_until_caught_up};
 use whole_limits::{TooLarge, retries_exhausted_error};
 
 use super::context::Context;
@@ -406,19 +404,17 @@ async fn run_self_committing(
     Ok(count)
 }
 
-/// Backfills a shadow column in chunks, in a separate session. Returns the changed rows, including earlier attempts.
-pub(crate) async fn backfill_shadow_column(
-    cx: &mut Context<'_>,
-    statement: &PlannedStatement,
-) -> Result<u64, ClusterError> {
-    let marks = Marks::of(cx, statement.index).await?;
-    // This program wrote the SQL, in UTF-8, whatever character set the migration names.
-    let mut open =
-        MigrationSession { charset: None, ..MigrationSession::open_separate(&cx.nodes, cx.plan, statement).await? };
-    let mark = marks.read(&mut open.session).await?;
-    let count = chunks::run(cx, &mut open, &marks, statement, mark).await;
-    open.session.close().await;
-    Ok(count?.changed)
+/// Runs a statement, retrying on lock conflicts with clients. Returns the affected rows.
+pub(crate) async fn run_with_retries(session: &mut Session, sql: &str) -> Result<u64, ClusterError> {
+    let mut retries = Retries::default();
+    loop {
+        match session.execute(sql, None).await {
+            Err(error) if retries.allow(&error) => {
+                retries.back_off().await;
+            }
+            done => return Ok(done?.affected_rows),
+        }
+    }
 }
 
 fn needs_session_state(statement: &PlannedStatement) -> bool {

@@ -1,4 +1,4 @@
-//! The walk along a key that backfill, trial run, sweep, copy and proof share: where it stands, and its next chunk.
+//! The walk along a key that backfill, trial run, copy and proof share: where it stands, and its next chunk.
 
 use std::time::Duration;
 

@@ -27,6 +27,11 @@ impl<'a> CurrentPass<'a> {
         self.statements().get(place).copied()
     }
 
+    /// The statement of the pass, if an earlier release has planned it for a method that is gone.
+    pub(crate) fn retired_statement(self) -> Option<&'a PlannedStatement> {
+        self.statement(0).filter(|statement| statement.retired_copy().is_some())
+    }
+
     /// The number in the plan of the pass's first statement.
     pub(crate) fn first_index(self) -> usize {
         self.statement(0).map_or(0, |statement| statement.index)

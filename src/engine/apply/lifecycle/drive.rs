@@ -228,7 +228,7 @@ async fn journal(executor: &mut Executor<'_>, state: &State, action: &Action) ->
 }
 
 /// The body of a journal entry of a run in progress.
-pub(super) fn journal_entry(state: &State, rotation: &BTreeMap<String, FleetSaved>, cx: &Context<'_>) -> Value {
+pub(crate) fn journal_entry(state: &State, rotation: &BTreeMap<String, FleetSaved>, cx: &Context<'_>) -> Value {
     let mut body = journal_entry_body(state, rotation, cx.gtids);
     cx.nodes.store_watches(&mut body);
     body

@@ -6,7 +6,6 @@ use std::time::Duration;
 use futures_util::future::LocalBoxFuture;
 
 use super::survey::{self, Surveyor};
-use crate::cluster::ClusterError;
 use crate::engine::apply::context::current_pass::CurrentPass;
 use crate::engine::apply::context::{Context, answer_for_error};
 use crate::engine::apply::method::rsu::Rsu;
@@ -18,13 +17,13 @@ use crate::engine::apply::shadow_table::keep_old::end_revertible_swaps;
 use crate::engine::apply::shadow_table::table_watch::TableWatch;
 use crate::engine::apply::step::turn::{self, Turns};
 use crate::engine::apply::step::{
-    checkpoint, conversion_window, guards, members, new_objects, preflight, stall_limit, temporary_triggers, triggers,
+    checkpoint, conversion_window, guards, members, new_objects, preflight, stall_limit, triggers,
 };
 use crate::engine::apply::watch::{catch_up, signs, write_watch};
 use crate::engine::apply::{session, trigger_cache, verify};
 use crate::engine::runtime::signals::Stop;
+use crate::plan::Batch;
 use crate::plan::files::footprint::RunFootprint;
-use crate::plan::{Batch, ShadowTable};
 use crate::run::{Action, Answer, Before, Direction, Extent, FollowUp, Goal, Preparation, State};
 
 /// The context of a run, and the drivers that keep something from one action to the next.
@@ -42,7 +41,6 @@ pub(crate) struct Executor<'a> {
     pub(crate) keeps_footprint: bool,
     /// Another process has begun the run.
     pub(crate) is_resumed: bool,
-    has_safe_triggers: bool,
     table_watch: Option<TableWatch<'a>>,
 }
 
@@ -58,7 +56,6 @@ impl<'a> Executor<'a> {
             footprint: None,
             keeps_footprint: false,
             is_resumed: false,
-            has_safe_triggers: false,
             table_watch: None,
         }
     }
@@ -97,7 +94,6 @@ impl<'a> Executor<'a> {
             let cx = &mut self.cx;
             match preparation {
                 Preparation::FinishDrop => triggers::finish_interrupted_drop(cx, state).await?,
-                Preparation::SafeTriggers => self.replace_unsafe_triggers(state).await.map_err(answer_for_error)?,
                 Preparation::FreshGraph => cx.nodes.speller.invalidate_graph(),
                 Preparation::EndKept | Preparation::BeginPass if !is_pass_starting(state) => {}
                 Preparation::EndKept => end_revertible_swaps(cx).await.map_err(answer_for_error)?,
@@ -116,24 +112,6 @@ impl<'a> Executor<'a> {
                 }
             }
         }
-        Ok(())
-    }
-
-    /// Before the first step forward. A run that does not rely on such triggers goes on if they cannot be replaced.
-    async fn replace_unsafe_triggers(&mut self, state: &State) -> Result<(), ClusterError> {
-        if self.has_safe_triggers || state.goal != Goal::Forward {
-            return Ok(());
-        }
-        let statements = &self.cx.plan.statements;
-        let has_triggers = statements.iter().any(|it| !it.watches.is_empty() || !it.shadow_tables().is_empty());
-        let swaps_back = statements.iter().flat_map(|it| it.shadow_tables()).any(ShadowTable::is_swap_back);
-        let is_resumed = self.is_resumed && has_triggers;
-        match temporary_triggers::replace_unsafe(&mut self.cx, is_resumed).await {
-            Err(error) if is_resumed || swaps_back => return Err(error),
-            Err(error) => self.cx.hint(format!("The triggers of a kept table were not replaced: {error}")),
-            Ok(()) => {}
-        }
-        self.has_safe_triggers = true;
         Ok(())
     }
 
@@ -246,7 +224,6 @@ fn note_tables_with_triggers(nodes: &mut Nodes, pass: CurrentPass<'_>) {
     let mut tables = BTreeSet::from_iter(write_watch::tables(pass).cloned());
     for statement in pass.statements() {
         tables.extend(statement.shadow_tables().iter().flat_map(|it| [it.table.clone(), it.shadow()]));
-        tables.extend(statement.copy().and_then(|_| statement.table()));
     }
     nodes.upkeep.tables = tables;
 }

@@ -15,7 +15,7 @@ use super::context::tool_request::ToolRequest;
 use super::sender::binlog;
 use super::step::{members, stall_limit};
 use super::watch::write_watch;
-use super::{session, trigger_cache, verify};
+use super::{earlier, session, trigger_cache, verify};
 use crate::engine::Signals;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::safeguard::mode::Mode;
@@ -26,13 +26,13 @@ use crate::event::{Aborts, Event};
 use crate::ordering::AWAITING_DROP_PREFIX;
 use crate::plan::Plan;
 use crate::plan::files::footprint::RunFootprint;
-use crate::run::{Ending, FaultKind, Goal, Machine, Outcome, Standing, State, WayOn};
+use crate::run::{Ending, FaultKind, Goal, Machine, Outcome, RunPlan, Standing, State, WayOn};
 use executor::Executor;
 
 /// Drives a run to its end and journals the outcome. `left` lists the remaining statements of a run that was taken over.
 pub(super) fn run_and_verify<'a>(
     mut executor: Executor<'a>,
-    mut machine: Machine,
+    mut state: State,
     command: &'static str,
     left: Vec<String>,
     signals: &'a mut Signals,
@@ -47,6 +47,13 @@ pub(super) fn run_and_verify<'a>(
         if executor.cx.plan.adds_triggers() {
             Box::pin(executor.cx.nodes.begin_streaming_watch(executor.is_resumed)).await;
         }
+        if state.goal == Goal::Forward {
+            executor.cx.nodes.mode = Mode::before_first_action(&state);
+            if let Err(error) = Box::pin(earlier::triggers::replace_on_kept_tables(&mut executor.cx)).await {
+                state.stop_for(error.into());
+            }
+        }
+        let mut machine = Machine::new(RunPlan::of(executor.cx.plan), state);
         let (mut ending, stopped_at) = drive::drive(&mut executor, &mut machine, signals).await;
         clean_up(&mut executor, machine.state(), &mut ending).await;
         Box::pin(leave_servers_as_found(&mut executor.cx, machine.state().goal, &mut ending)).await;

@@ -92,7 +92,7 @@ impl Surveyor {
                 }
                 self.rows.collect(cx, state, &mut looks).await;
             }
-            // Skip the drift check once a copy has begun, because the table may have a shadow column.
+            // Skip the drift check once a copy has begun, because the copy has a watch of its own on the table.
             if begins && !state.method.copy().is_there() {
                 check_definitions(&mut cx.nodes, cx.pass, &cx.run.reporter, &mut self.changed, &mut looks).await;
             }

@@ -2,9 +2,7 @@
 
 pub(super) mod batch;
 pub(super) mod copy;
-pub(super) mod pt_osc;
 pub(super) mod rows;
 pub(super) mod rsu;
-pub(super) mod shadow_column;
 pub(super) mod toi;
 pub(super) mod without_default;

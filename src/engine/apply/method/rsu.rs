@@ -248,7 +248,6 @@ impl Rsu {
                     seconds: 0.0,
                     error: None,
                     affected_rows: done.affected_rows,
-                    copy: false,
                 });
                 Ok(Begun::Ended)
             }
@@ -296,7 +295,7 @@ impl Rsu {
         let started = Instant::now();
         let statement = ddl.statement;
         let sql = without_secrets(&ddl.sql).into_owned();
-        cx.report(Event::DdlStarted { node: name.clone(), statement, direction: ddl.direction, sql, copy: false });
+        cx.report(Event::DdlStarted { node: name.clone(), statement, direction: ddl.direction, sql });
         if let Some(mut gate) = ddl.gate.take() {
             // If ROLLBACK fails, closing the connection releases the metadata lock as well.
             let _ = gate.query_all("ROLLBACK").await;
@@ -318,7 +317,7 @@ impl Rsu {
         cx.timings.seconds.ddl_by_node.insert(name.clone(), serde_json::json!(sum + seconds));
         let error = outcome.as_ref().err().map(ToString::to_string);
         let affected_rows = outcome.as_ref().map_or(0, |done| done.affected_rows);
-        cx.report(Event::DdlFinished { node: name.clone(), statement, seconds, error, affected_rows, copy: false });
+        cx.report(Event::DdlFinished { node: name.clone(), statement, seconds, error, affected_rows });
         match outcome {
             Ok(_) => Answer::Done,
             Err(error) if error.outcome_unknown() => Answer::Unsure(error.to_string()),

@@ -7,7 +7,7 @@ use crate::cluster::{ClusterError, Session};
 use crate::ddl::model::{BaseType, Column, ColumnDefault, Table, same_name};
 use crate::dml::{Chunks, Verb, updated_columns};
 use crate::engine::apply::backfill::ranges::Key;
-use crate::engine::apply::step::value_proof::{row_digest, row_text};
+use crate::engine::apply::step::row_digest::{row_digest, row_text};
 use crate::plan::Replay;
 use crate::sql::{Dialect, quote_name};
 

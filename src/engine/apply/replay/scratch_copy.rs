@@ -9,7 +9,7 @@ use crate::ddl::model::{Column, ColumnDefault, Table, Visibility, same_name};
 use crate::dml::Chunks;
 use crate::engine::apply::backfill::ranges::{Key, keys, keys_in};
 use crate::engine::apply::context::migration_session::MigrationSession;
-use crate::engine::apply::step::value_proof::row_digest;
+use crate::engine::apply::step::row_digest::row_digest;
 use crate::plan::{Replay, ReplayedUpdate};
 use crate::sql::{Dialect, TableName, quote_name, tokens};
 

@@ -103,8 +103,7 @@ pub(super) struct Judge {
     cascades_into_source: bool,
     cascades_into_rows: bool,
     cascades_into_new_columns: bool,
-    /// A plan up to format 8 may replay a backfill that gives other values the second time. That release then recorded the rows
-    /// as if clients had written them.
+    /// The backfill gives other values the second time, and its own writes are among the records.
     distrusts_records: bool,
     /// Writes have passed the triggers, and no longer do.
     pub(super) is_bypassed: bool,
@@ -129,14 +128,13 @@ impl Judge {
             column.on_update_now
                 && replay.updates.iter().any(|it| !assigned(&it.sql).contains(&column.name.to_lowercase()))
         };
-        let is_of_format_8 = replay.columns.is_empty() && replay.copies.is_none() && replay.needs_check();
         Self {
             answer: answer_in(answers).or_else(|| answer_in(&plan.accepted)),
             answer_to_stop: answer_in(answers),
             cascades_into_source: cascades_into(&read),
             cascades_into_rows: source.foreign_keys.iter().any(ForeignKey::cascades),
             cascades_into_new_columns: cascades_into(&filled) || replay.copies.is_none() && cascades_into(&key),
-            distrusts_records: is_of_format_8 && read.iter().any(is_restamped),
+            distrusts_records: replay.records_own_writes && read.iter().any(is_restamped),
             is_bypassed: false,
             unwatched: None,
         }

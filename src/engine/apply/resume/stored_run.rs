@@ -1,4 +1,4 @@
-//! A stopped run as the journal holds it, also where an earlier version wrote it.
+//! A stopped run as the journal holds it.
 
 use std::collections::BTreeMap;
 
@@ -31,7 +31,7 @@ impl StoredRun {
             let text = format!("The {what} of run {} in the journal cannot be read: {error}.", found.run.id);
             Failure::new(ExitCode::Unknown, text).hint(OTHER_VERSION)
         };
-        let plan: Plan = stored_plan(&found.run.plan).map_err(|error| broken("plan", error))?;
+        let plan = Plan::deserialize(&found.run.plan).map_err(|error| broken("plan", error))?;
         let Some(body) = found.last.as_ref().map(|entry| &entry.body) else {
             return Ok(Self { plan, state: None, rotation: BTreeMap::new(), gtids: None });
         };
@@ -111,19 +111,6 @@ impl StoredRun {
         }
         Ok(saved)
     }
-}
-
-/// Parses the plan of a stored run. Old plans (format 1) lack `reaches_others`, which sets the scope of schema fingerprints. It is
-/// derived as that version did, so that the stored fingerprints still match.
-fn stored_plan(stored: &Value) -> Result<Plan, serde_json::Error> {
-    let mut plan = Plan::deserialize(stored)?;
-    for (at, statement) in plan.statements.iter_mut().enumerate() {
-        if stored["statements"][at].get("reaches_others").is_none() {
-            let may_rename = statement.clauses().any(|clause| matches!(clause, "rename_table" | "rename" | "opaque"));
-            statement.idempotence.reaches_others = !statement.effect.kind.is_on_one_table() || may_rename;
-        }
-    }
-    Ok(plan)
 }
 
 #[cfg(test)]

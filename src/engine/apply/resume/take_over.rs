@@ -1,15 +1,17 @@
 //! Ends a run that another process left: resumes it, undoes it, or closes it.
 
-use serde_json::json;
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
 
 use super::lost_members::{self, LostMembers, Present};
 use super::stored_run::StoredRun;
-use super::{remaining, withheld};
+use super::{remaining, replan, withheld};
 use crate::balancer::{Fleet, FleetSaved, Role};
 use crate::cluster::Connector;
 use crate::cluster::journal::{Journal, RunRow};
 use crate::config::Settings;
-use crate::engine::apply::context::Context;
+use crate::engine::apply::context::{Context, failed};
 use crate::engine::apply::lifecycle::balancers::check_if_draining;
 use crate::engine::apply::lifecycle::executor::Executor;
 use crate::engine::apply::lifecycle::survey::Surveyor;
@@ -17,10 +19,11 @@ use crate::engine::apply::lifecycle::{drive, footprint, run_and_verify};
 use crate::engine::apply::method::copy;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::safeguard::barrier::LocalChanges;
-use crate::engine::apply::session;
+use crate::engine::apply::safeguard::mode::Mode;
 use crate::engine::apply::step::turn::Turns;
 use crate::engine::apply::step::{guards, members};
 use crate::engine::apply::watch::write_watch;
+use crate::engine::apply::{earlier, session};
 use crate::engine::planner::platform::find_mismatched_pods;
 use crate::engine::runtime::active_run::ActiveRun;
 use crate::engine::runtime::away;
@@ -34,9 +37,10 @@ use crate::plan::check::Finding;
 use crate::plan::files::footprint::RunFootprint;
 use crate::plan::files::planned::PlannedFiles;
 use crate::plan::files::progress::{Reached, records};
-use crate::plan::{Method, Plan};
+use crate::plan::{FORMAT, Method, Plan};
 use crate::report::track::{RunProgress, Segment, segments};
-use crate::run::{Answer, Ending, Goal, Machine, Outcome, RunKind, RunPlan, RunSummary, Seen, State};
+use crate::run::{Answer, Ending, Fault, Goal, Outcome, RunKind, RunPlan, RunSummary, Seen, State};
+use crate::stored;
 
 /// Resumes or aborts the run that stopped half-way; `None` if there is none. `agreed` is the id of the run that the user
 /// confirmed, if asked. `Err` means that nothing was changed.
@@ -121,10 +125,27 @@ pub(crate) async fn take_over_with_answers(
     let StoredRun { mut plan, state, rotation, gtids } = left;
     let lost_files = if way == Way::Forward { withheld::restore(&mut plan, &found.run.plan) } else { Vec::new() };
     plan.collect_secrets();
-    let run_plan = RunPlan::of(&plan);
-    let mut parts = segments(&plan);
+    let goal = match way {
+        Way::Forward => Goal::Forward,
+        Way::Back => Goal::Back,
+    };
+    let has_record = state.is_some();
+    let mut state = state.unwrap_or_else(|| State::without_record(&RunPlan::of(&plan))).taken_over(goal);
+    let mut nodes = nodes_of(&plan, connector, settings)?;
+    found.last.iter().for_each(|entry| nodes.load_watches(&entry.body));
+    let mut cx = Context { gtids, ..Context::new(ActiveRun::new(connector, fleet, writer, sink), &plan, nodes) };
+    let replanned = match Box::pin(bring_up_to_date(&mut cx, &found, &mut state, &rotation, settings)).await {
+        Ok(replanned) => replanned,
+        Err(fault) => {
+            cx.close_sessions().await;
+            let failure = Failure::new(ExitCode::Resumable, fault.text).next("schema status");
+            return Err(cx.run.writer.leave_open(&found.run, failure).await);
+        }
+    };
+    let (Context { mut run, nodes, .. }, plan) = (cx, replanned.as_ref().unwrap_or(&plan));
+    let mut parts = segments(plan);
     let before = last_saved_progress(connector, settings, &found.run.id).await;
-    if let Some(state) = &state {
+    if has_record {
         let whole = plan.passes.get(state.pass).map_or(0, |pass| pass.statements.len());
         let done = |node: &String| {
             let node = plan.nodes.iter().position(|known| known == node).and_then(|place| state.nodes.get(place));
@@ -138,23 +159,15 @@ pub(crate) async fn take_over_with_answers(
             open(segment) || before.as_ref().is_some_and(|before| before.copy_times_if_ended(segment))
         });
     }
-    let nodes = nodes_of(&plan, connector, settings)?;
-    let mut run = ActiveRun::new(connector, fleet, writer, sink);
     run.record(plan.nodes.clone(), parts, &settings.notify).await;
     run.reporter.recorder.restore_durations(before.map(|before| before.took).unwrap_or_default());
-    let mut executor = Executor::new(Context { gtids, pacer, ..Context::new(run, &plan, nodes) });
+    let mut executor = Executor::new(Context { gtids, pacer, ..Context::new(run, plan, nodes) });
     executor.cx.timings.measured = RunSummary::read(&found.run.summary).measured;
     executor.cx.watcher.answers = answers.to_vec();
     executor.turns.out = rotation;
-    found.last.iter().for_each(|entry| executor.cx.nodes.load_watches(&entry.body));
     executor.keeps_footprint = way == Way::Back && at_the_stop.is_some();
     executor.footprint = at_the_stop.or_else(|| RunFootprint::stored(&found.run.plan));
-    if plan.rolls() && found.last.as_ref().is_some_and(|entry| entry.body.get("gtids").is_none()) {
-        executor.cx.hint(
-            "An earlier version began this run, and may have kept rolled statements out of binary logs. Where nodes have one, \
-             take a new backup afterwards, and check the replicas.",
-        );
-    }
+    earlier::notes(&found, plan.rolls()).into_iter().for_each(|note| executor.cx.hint(note));
     for path in lost_files {
         executor.cx.hint(format!(
             "`{}` is missing or has changed. Only that file has the statements that may hold a secret.",
@@ -171,15 +184,56 @@ pub(crate) async fn take_over_with_answers(
     for name in plan.nodes.iter().filter(|name| !earlier_nodes.contains(name)) {
         members::admit_joined(&executor.cx.nodes, &executor.cx.run.reporter, name).await;
     }
-    let goal = match way {
-        Way::Forward => Goal::Forward,
-        Way::Back => Goal::Back,
-    };
-    let state = state.unwrap_or_else(|| State::without_record(&run_plan));
-    let left = remaining::of(way, &plan, &state).statements;
-    let state = state.taken_over(goal);
+    let left = if state.goal == goal { remaining::of(way, plan, &state).statements } else { Vec::new() };
     let command = if way == Way::Forward { "resume" } else { "abort" };
-    Ok(Some(run_and_verify(executor, Machine::new(run_plan, state), command, left, signals).await))
+    Ok(Some(run_and_verify(executor, state, command, left, signals).await))
+}
+
+/// Makes a run of an earlier release one of this release, in the cluster and in the journal. Returns its plan if that has changed.
+///
+/// After an error the run cannot go on at all. Where it can still put its nodes back, `state` gets the fault instead.
+async fn bring_up_to_date(
+    cx: &mut Context<'_>,
+    found: &FoundRun,
+    state: &mut State,
+    rotation: &BTreeMap<String, FleetSaved>,
+    settings: &Settings,
+) -> Result<Option<Plan>, Fault> {
+    cx.pass.number = state.pass;
+    if stored::format_of(&found.run.plan) == u64::from(FORMAT) && cx.pass.retired_statement().is_none() {
+        return Ok(None);
+    }
+    cx.nodes.mode = Mode::before_first_action(state);
+    replan::end_copy(cx, state).await?;
+    let (mut kept, mut replanned) = (found.run.plan.clone(), None);
+    if state.goal == Goal::Forward {
+        let repaired = async {
+            earlier::repair(cx, found, state).await?;
+            kept = stored::stamped(&kept);
+            if let Some(statement) = cx.pass.retired_statement() {
+                replanned = Some(replan::replan(cx, statement, (state, &mut kept), settings).await?);
+            }
+            Ok(())
+        };
+        if let Err(fault) = repaired.await {
+            state.stop_for(fault);
+        }
+    }
+    if let Some(plan) = &replanned {
+        state.enter(&RunPlan::of(plan));
+    }
+    put_members(&mut kept, cx.plan);
+    let entry = found.last.as_ref().map(|_| drive::journal_entry(state, rotation, cx));
+    cx.run.writer.change_plan(kept, entry).await.map_err(|error| failed(error.to_string()))?;
+    Ok(replanned)
+}
+
+/// Writes into a stored plan the nodes with which the run goes on.
+fn put_members(stored: &mut Value, plan: &Plan) {
+    stored["nodes"] = json!(plan.nodes);
+    stored["writer"] = json!(plan.writer);
+    stored["without"] = json!(plan.without);
+    stored["policy"]["min_serving"] = json!(plan.policy.min_serving);
 }
 
 /// The nodes of a run whose process may have ended in the middle of a step on each of them.
@@ -285,10 +339,7 @@ async fn journal_nodes(
         fleet.admit_as(saved, Role::Reader).await?;
     }
     let mut kept = run.plan.clone();
-    kept["nodes"] = json!(plan.nodes);
-    kept["writer"] = json!(plan.writer);
-    kept["without"] = json!(plan.without);
-    kept["policy"]["min_serving"] = json!(plan.policy.min_serving);
+    put_members(&mut kept, plan);
     let body = state.as_ref().map(|state| drive::journal_entry_body(state, rotation, *gtids));
     writer.change_plan(kept, body).await.map_err(|error| {
         Failure::new(ExitCode::Resumable, format!("{error} Nothing was changed.")).next("schema resume")

@@ -2,7 +2,7 @@
 
 use super::send_error::SendError;
 use crate::engine::runtime::signals::Stop;
-use crate::run::{Goal, OnSignal, Rules, State};
+use crate::run::{Action, Goal, OnSignal, Rules, State};
 
 pub(crate) struct Mode {
     /// The work must not fail for another node, as while one is drained. Members and barrier come afterwards.
@@ -18,6 +18,11 @@ impl Mode {
     /// For the end of a run, and for DDL outside of one.
     pub(crate) const CLEAN_UP: Self =
         Self { must_go_on: false, node_out_of_service: None, needs_consent: false, stop: Stop::NEVER };
+
+    /// For the repairs that come before a run's first action. They must end, as a clean-up must.
+    pub(crate) fn before_first_action(state: &State) -> Self {
+        Self::of(Action::Tidy.rules(), state, &Stop::NEVER)
+    }
 
     pub(crate) fn of(rules: Rules, state: &State, stop: &Stop) -> Self {
         let node_out_of_service = state.nodes.iter().position(|node| !node.in_service());

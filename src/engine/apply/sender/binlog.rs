@@ -6,7 +6,7 @@
 //! | a statement is sent twice to a node | the first one only |
 //! | a rollback | the statement and its inverse, on the nodes that had changed; then one empty statement on all, to align their GTIDs |
 //! | a state transfer during the roll | the donor's log; the node is changed again if it must be |
-//! | guards, and the triggers of shadow columns, shadow tables and backfills | only their DROP, at the end of the run |
+//! | guards, and the triggers of shadow tables and backfills | only their DROP, at the end of the run |
 //! | the swap of a shadow table | its rows, the RENAME, and each step by which the table's own triggers move |
 //! | the triggers that keep an old table current | only their DROP, when that table is purged |
 //! | the IST barrier | nothing |
@@ -132,12 +132,11 @@ pub(crate) async fn align_gtid_positions(cx: &mut Context<'_>) -> Result<(), Clu
     }
 }
 
-/// The triggers of guards, shadow columns, shadow tables and watches, by database and name.
+/// The triggers of guards, shadow tables and watches, by database and name.
 fn own_triggers(plan: &Plan) -> Vec<(&str, &str)> {
     let mut all = Vec::new();
     for statement in &plan.statements {
         all.extend(statement.guards().into_iter().flat_map(|guards| guards.triggers.iter().chain(&guards.local)));
-        all.extend(statement.shadow_column().into_iter().flat_map(|change| &change.triggers));
         all.extend(statement.watches.iter().flat_map(|watch| &watch.triggers));
     }
     let mut names: Vec<_> = all.into_iter().map(|trigger| (trigger.database.as_str(), trigger.name.as_str())).collect();

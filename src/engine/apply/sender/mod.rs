@@ -6,7 +6,7 @@
 //!
 //! `shadow_table/cut_over.rs` shows the main caller from top to bottom.
 //!
-//! The journal's own DDL and pt-osc's do not pass here either. CREATE and DROP TRIGGER run in real TOI only if the account may
+//! The journal's own DDL does not pass here either. CREATE and DROP TRIGGER run in real TOI only if the account may
 //! not set `wsrep_on`, choose a GTID, or write on a node with `read_only`.
 //!
 //! # The order

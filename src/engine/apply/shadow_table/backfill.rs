@@ -15,7 +15,7 @@ use crate::engine::shadow_table::own_triggers::has_mirrors;
 use crate::engine::shadow_table::preflight::leftover;
 use crate::engine::shadow_table::sequence::{Halt, Site};
 use crate::event::ScanKind;
-use crate::plan::{CopyStage, KeyNames, Link, ShadowTable};
+use crate::plan::{CopyStage, Link, ShadowTable};
 use crate::run::{Fault, FaultKind};
 
 impl ShadowTableDriver<'_> {
@@ -77,9 +77,9 @@ impl ShadowTableDriver<'_> {
         Ok(true)
     }
 
-    /// Makes sure that a shadow table which exists is this run's own. A run of format 4 has no record to show that.
+    /// Makes sure that a shadow table which exists is this run's own.
     async fn refuse_leftovers(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
-        if self.tables[0].key_names == KeyNames::Digests || COPIED.read(cx).await?.is_some() {
+        if COPIED.read(cx).await?.is_some() {
             return Ok(());
         }
         let Some(why) = leftover(cx.nodes.writer_observer().await?, self.tables).await? else { return Ok(()) };

@@ -43,7 +43,7 @@ impl ShadowTableDriver<'_> {
     async fn get_ready(&self, cx: &mut Context<'_>) -> Result<Handover, Halt> {
         let copied = match COPIED.read(cx).await? {
             Some(copied) => copied,
-            // A swap back has made no copy, and a run of format 4 no record.
+            // A swap back has made no copy.
             None => self.sequence.record_tables(cx).await?,
         };
         self.check_mirrors(cx).await?;

@@ -16,23 +16,20 @@ use crate::server_error;
 use crate::sql::hex_text;
 
 /// The tables as they were before their copy. It also shows that the shadow tables are this run's own.
-pub(super) const COPIED: Entry<Vec<TableRecord>> = Entry::new("copied_tables");
+pub(crate) const COPIED: Entry<Vec<TableRecord>> = Entry::new("copied_tables");
 /// There from the preparation of a swap to the end of its clean-up.
 pub(crate) const HANDOVER: Entry<Handover> = Entry::new("handover");
 /// One row for each table, from the start of its proof to the clean-up.
-pub(super) const PROVEN: Entry<Proven> = Entry::new("proven_rows");
+pub(crate) const PROVEN: Entry<Proven> = Entry::new("proven_rows");
 
 /// How far the proof of one table has come.
 #[derive(Clone, Serialize, Deserialize)]
-pub(super) struct Proven {
+pub(crate) struct Proven {
     /// A node, and InnoDB's ids of both tables there when the proof began.
     pub(super) ids: (String, Vec<u64>),
-    /// The signs of rows that fire no trigger, when the proof began. A proof of format 5 has none, and is repeated.
+    /// The signs of rows that fire no trigger, when the proof began.
     #[serde(default)]
     pub(super) inflow: Option<Inflow>,
-    /// The triggers of formats up to 7 could miss a write after the proof, so such a proof is repeated.
-    #[serde(default)]
-    pub(super) has_safe_triggers: bool,
     /// The last key that is proven.
     pub(super) upto: Option<Vec<String>>,
     pub(super) rows: u64,
@@ -60,7 +57,7 @@ impl Proven {
     /// Whether the mirror can have seen every write since this proof began. `fresh` is one that would begin now.
     pub(super) fn still_holds(&self, fresh: &Self) -> bool {
         let inflows = self.inflow.as_ref().zip(fresh.inflow.as_ref());
-        self.has_safe_triggers && self.ids == fresh.ids && inflows.is_some_and(|(then, now)| !now.has_moved_since(then))
+        self.ids == fresh.ids && inflows.is_some_and(|(then, now)| !now.has_moved_since(then))
     }
 }
 
@@ -77,11 +74,11 @@ impl<T: Serialize + DeserializeOwned> Entry<T> {
         Self { table, statement: None, body: PhantomData }
     }
 
-    pub(super) fn for_table(self, table: &ShadowTable) -> Self {
+    pub(crate) fn for_table(self, table: &ShadowTable) -> Self {
         Self { statement: Some(table.journal_unit()), ..self }
     }
 
-    pub(super) async fn read(&self, cx: &mut Context<'_>) -> Result<Option<T>, ClusterError> {
+    pub(crate) async fn read(&self, cx: &mut Context<'_>) -> Result<Option<T>, ClusterError> {
         let key = self.key(cx.pass, &cx.run);
         self.read_row(cx.nodes.writer_observer().await?, cx.run.writer.database(), &key).await
     }
@@ -103,13 +100,13 @@ impl<T: Serialize + DeserializeOwned> Entry<T> {
         body.map(|body| serde_json::from_str(&body).map_err(unreadable)).transpose()
     }
 
-    pub(super) async fn save(&self, cx: &mut Context<'_>, value: &T) -> Result<(), ClusterError> {
+    pub(crate) async fn save(&self, cx: &mut Context<'_>, value: &T) -> Result<(), ClusterError> {
         let table = self.table(cx).await?;
         let body = hex_text(&serde_json::to_string(value).unwrap_or_default());
         cx.nodes.write(&format!("REPLACE INTO {table} VALUES ({}, {body})", self.key(cx.pass, &cx.run))).await
     }
 
-    pub(super) async fn delete(&self, cx: &mut Context<'_>) -> Result<(), ClusterError> {
+    pub(crate) async fn delete(&self, cx: &mut Context<'_>) -> Result<(), ClusterError> {
         let table = self.table(cx).await?;
         cx.nodes.write(&format!("DELETE FROM {table} WHERE (run, unit) = ({})", self.key(cx.pass, &cx.run))).await
     }

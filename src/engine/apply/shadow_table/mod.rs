@@ -42,7 +42,7 @@
 //!
 //! | then | what happens |
 //! |---|---|
-//! | before a swap | the rows are compared again, and those that differ are copied again. The whole copy begins again if the table has no unique key, if its key sorts otherwise after the change, or if a copied table refers to it. pt-osc's copy is dropped in any case |
+//! | before a swap | the rows are compared again, and those that differ are copied again. The whole copy begins again if the table has no unique key, if its key sorts otherwise after the change, or if a copied table refers to it |
 //! | while a node still replicates | there is no swap: exit 6 |
 //! | `schema revert` with a kept old table | it copies the rows instead of swapping back |
 //!

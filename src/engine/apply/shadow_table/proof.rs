@@ -203,7 +203,6 @@ async fn new_proof(nodes: &mut Nodes, table: &ShadowTable) -> Result<Proven, Clu
     Ok(Proven {
         ids: (observer.node().to_owned(), ids),
         inflow,
-        has_safe_triggers: true,
         upto: None,
         rows: 0,
         is_complete: false,

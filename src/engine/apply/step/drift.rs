@@ -14,7 +14,6 @@ use crate::engine::scratch::rehearsal::is_rehearsed;
 use crate::engine::scratch::session::open_trial_session;
 use crate::plan::facts::TableName;
 use crate::plan::{Method, Plan, PlannedStatement};
-use crate::reason_code::ReasonCode;
 use crate::sql::Dialect;
 use crate::verify::{SchemaSnapshot, Scope};
 
@@ -27,8 +26,7 @@ fn predicted_fingerprints(plan: &Plan, pass: usize) -> BTreeMap<TableName, (usiz
         for table in &statement.effect.tables {
             known.remove(table);
         }
-        // pt-osc renames constraints, and a revert swaps an old table back in. The rehearsal predicts neither definition.
-        if statement.method() == Method::PtOsc || statement.is_decided_by(ReasonCode::SwapBack) {
+        if statement.escapes_rehearsal() {
             copied.extend(&statement.effect.tables);
         }
         for left in statement.rehearsal.leaves.iter().filter(|left| !copied.contains(&left.table)) {
@@ -178,8 +176,6 @@ mod tests {
             (["TOI", "TOI"], 1, Some(1)),
             (["TOI", "TOI"], 2, None),
             (["TOI", "TOI"], 3, Some(2)),
-            (["PT-OSC", "TOI"], 3, None),
-            (["TOI", "PT-OSC"], 3, None),
         ] {
             let known = predicted_fingerprints(&plan(methods), pass);
             let expected = expected.map(|index| (table.clone(), (index, format!("after {index}"))));

@@ -13,6 +13,7 @@ pub(crate) mod old_snapshots;
 pub(crate) mod orphans;
 pub(crate) mod preflight;
 pub(crate) mod rejoin;
+pub(crate) mod row_digest;
 pub(crate) mod stall_limit;
 pub(crate) mod temporary_triggers;
 pub(crate) mod triggers;

@@ -84,7 +84,6 @@ async fn wait_until_node_may_leave(cx: &mut Context<'_>, node: usize) -> Answer 
             balancers: cx.run.fleet.labels().count(),
             tables: &tables,
             leaving: Some(&name),
-            copying: None,
         };
         let mut bad = check::run(Stage::BeforeNode, &scene);
         bad.retain(|finding| finding.verdict >= Verdict::Failed);

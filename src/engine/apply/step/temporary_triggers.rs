@@ -1,4 +1,4 @@
-//! Makes the run's own triggers so that cached statements see them, and replaces those that let such statements pass.
+//! Makes the run's own triggers so that cached statements see them.
 //!
 //! The server prepares a statement anew only if the first trigger of some event is newer than the statement
 //! (`TABLE_LIST::is_the_same_definition`). So an AFTER trigger of ours goes before the application's, and is dated ahead.
@@ -7,11 +7,9 @@ use crate::cluster::{ClusterError, Session};
 use crate::ddl::parse;
 use crate::engine::apply::context::Context;
 use crate::engine::apply::trigger_cache;
-use crate::engine::runtime::unsafe_triggers;
-use crate::engine::shadow_table::old_tables;
 use crate::engine::shadow_table::own_triggers::{Source, create_trigger_sql, list_triggers, precedes_clause};
 use crate::ordering::NodeDdl;
-use crate::plan::{GuardObject, Mirror, RecordTable, TriggerKind};
+use crate::plan::{GuardObject, TriggerKind};
 use crate::sql::{Dialect, SessionSetup, TableName, tokens};
 
 /// The statement that creates a trigger of the plan on one node.
@@ -39,31 +37,6 @@ pub(crate) async fn create_trigger_ddl(
         }
     }
     Ok(NodeDdl::new(node, setup, &sql).dated_ahead())
-}
-
-/// Gives the triggers of stopped runs and kept tables today's handlers. `is_resumed`: this run has such triggers itself.
-pub(crate) async fn replace_unsafe(cx: &mut Context<'_>, is_resumed: bool) -> Result<(), ClusterError> {
-    let journal = cx.run.writer.database().to_owned();
-    if !is_resumed && !old_tables::are_any_kept(cx.nodes.writer_observer().await?, &journal).await? {
-        return Ok(());
-    }
-    let home = cx.nodes.speller.home().to_owned();
-    let mut found = Vec::new();
-    for node in 0..cx.nodes.len() {
-        let on_node = unsafe_triggers::on_node(cx.nodes.observer(node).await?).await?;
-        found.extend(on_node.into_iter().map(|(table, name)| (table, name, node)));
-    }
-    found.sort();
-    let made_safe = |name: &str, body: &str| {
-        let watch = name.rsplit_once('_').map_or(name, |(watch, _)| watch);
-        RecordTable { home: &home, watch }.made_safe(&Mirror::with_current_handlers(name, body))
-    };
-    for of_table in found.chunk_by(|one, next| one.0 == next.0) {
-        let triggers = Vec::from_iter(of_table.iter().map(|(_, name, node)| (name.as_str(), *node)));
-        rewrite(cx, &of_table[0].0, &triggers, made_safe).await?;
-        cx.hint(format!("The triggers that an earlier release has left on {} were replaced.", of_table[0].0));
-    }
-    Ok(())
 }
 
 /// Makes AFTER triggers of a table again, each named with its node. `new_body` gets a trigger's name and present body.

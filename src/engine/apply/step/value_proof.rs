@@ -1,17 +1,15 @@
-//! Compares the values of all rows before a shadow column or a table copy is filled, and before it is swapped in.
+//! Compares the values of all rows before a copy is filled, and before it is swapped in.
 
 use std::time::Duration;
 
 use crate::cluster::{ClusterError, Rows, Session};
-use crate::ddl::model::Column;
-use crate::ddl::rewrite::safe_conversions::stored;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::planner::samples;
 use crate::plan::{Inflow, LateCheck};
 use crate::retry::{Backoff, retry};
 use crate::run::{Fault, FaultKind};
 use crate::server_error;
-use crate::sql::{SessionSetup, quote_name};
+use crate::sql::SessionSetup;
 
 /// The timeout of a full-table check query. It is all but unlimited, because hours of copying depend on the answer.
 pub(crate) const PROVE_WITHIN: Duration = Duration::from_secs(24 * 3600);
@@ -135,18 +133,4 @@ pub(crate) fn refuse_follower(inflow: &Inflow) -> Result<(), Fault> {
          that replication, then run `schema resume`, which compares the rows again."
     );
     Err(Fault::new(FaultKind::Refused, text))
-}
-
-/// An expression that differs wherever the stored values of these columns do.
-pub(crate) fn row_text<'c>(columns: impl Iterator<Item = &'c Column>) -> String {
-    let part =
-        |column: &Column| format!(", QUOTE(CAST({} AS BINARY))", stored(&column.data_type, &quote_name(&column.name)));
-    format!("CONCAT_WS(',', NULL{})", String::from_iter(columns.map(part)))
-}
-
-/// A checksum of these columns of a row. No value is copied for it, so it may be longer than `max_allowed_packet` allows.
-pub(crate) fn row_digest<'c>(columns: impl Iterator<Item = &'c Column>) -> String {
-    let part =
-        |column: &Column| format!(", IFNULL(CRC32({}), -1)", stored(&column.data_type, &quote_name(&column.name)));
-    format!("CRC32(CONCAT_WS(',', 0{}))", String::from_iter(columns.map(part)))
 }

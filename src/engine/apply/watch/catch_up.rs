@@ -12,14 +12,6 @@ use crate::run::Answer;
 
 /// Replays backfills on the rows that clients have written since. With `last`, fences writes first.
 pub(crate) async fn catch_up(cx: &mut Context<'_>, last: bool) -> Result<(), Answer> {
-    if let Some(again) =
-        cx.pass.statements().into_iter().flat_map(|statement| &statement.sweeps).next().filter(|_| !last)
-    {
-        cx.hint(format!(
-            "An earlier version planned to run statement {} once more on the whole table. That can damage rows, and is left out.",
-            again.statement
-        ));
-    }
     let (watches, checked) = (watches_due(cx.pass), cx.watcher.checked.len());
     // A copy takes long, so its driver asks for the check when the swap is near.
     if !write_watch::ends_in_swap(cx.pass) {

@@ -1,7 +1,8 @@
 //! One checksum for each column of a source that a migration tool reads. It shows whether the column has changed since.
 
 use crate::cluster::{ClusterError, Session};
-use crate::engine::apply::step::value_proof::{PROVE_WITHIN, row_digest};
+use crate::engine::apply::step::row_digest::row_digest;
+use crate::engine::apply::step::value_proof::PROVE_WITHIN;
 use crate::plan::SourceColumn;
 
 /// The query for the checksums of some columns of one table. Each covers the key too, and so rows that come or go.

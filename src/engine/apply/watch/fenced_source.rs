@@ -6,7 +6,8 @@ use crate::cluster::ClusterError;
 use crate::ddl::model::{Column, Table, same_name};
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::replay::records::Records;
-use crate::engine::apply::step::value_proof::{PROVE_WITHIN, row_digest, row_text};
+use crate::engine::apply::step::row_digest::{row_digest, row_text};
+use crate::engine::apply::step::value_proof::PROVE_WITHIN;
 use crate::engine::runtime::active_run::ActiveRun;
 use crate::engine::shadow_table::surroundings::definition;
 use crate::plan::{FencedSource, Watch, WatchRecord};
@@ -76,7 +77,7 @@ struct Source {
     rows: Vec<(Row, bool)>,
     /// The fence is on one column, and lets DELETEs pass.
     may_lose_rows: bool,
-    /// The fence is of format 8, and lets changes of the key pass too.
+    /// The fence is not total, and lets changes of the key pass too.
     may_change_keys: bool,
 }
 
@@ -85,7 +86,7 @@ async fn read(nodes: &mut Nodes, watch: &Watch, source: &FencedSource) -> Result
     let is_fenced = |column: &&Column| source.column.as_ref().is_none_or(|name| same_name(name, &column.name));
     let is_steady = |column: &&Column| match source.is_total {
         true => !column.is_virtual(),
-        false => !is_left_out_in_format_8(&table, column, source.column.is_some()),
+        false => !passes_partial_fence(&table, column, source.column.is_some()),
     };
     let columns = Vec::from_iter(table.columns.iter().filter(is_fenced).filter(is_steady));
     let key = match table.clustered_key() {
@@ -111,9 +112,9 @@ async fn read(nodes: &mut Nodes, watch: &Watch, source: &FencedSource) -> Result
     Ok(Source { rows: rows.collect::<Result<_, ClusterError>>()?, may_lose_rows, may_change_keys })
 }
 
-/// Whether the digests of a run of format 8 lack a column, because it can change by a cascade, by its expression, or when the
+/// Whether the digests behind a fence that is not total lack a column, because it can change by a cascade, by its expression, or when the
 /// migration updates `other_columns` of its row.
-fn is_left_out_in_format_8(table: &Table, column: &Column, other_columns: bool) -> bool {
+fn passes_partial_fence(table: &Table, column: &Column, other_columns: bool) -> bool {
     let is_cascaded = table.foreign_keys.iter().any(|key| key.cascades() && key.columns.contains(&column.id));
     is_cascaded || column.generated.is_some() || column.on_update_now && other_columns
 }

@@ -92,7 +92,6 @@ pub(super) async fn bypass(cx: &mut Context<'_>, watch: &Watch) -> Result<Option
     }
     let stored = Records::of(&cx.run, watch).stored(cx.nodes.writer_observer().await?, WatchRecord::Signs).await?;
     let (mut now, goes_on) = observe(cx, watch).await?;
-    // A run of format 8 has noted no signs.
     let then: Option<Signs> = stored.last().and_then(|json| serde_json::from_slice(json).ok());
     if let Some(then) = &then {
         let is_own_id = own_changes(cx.plan, watch, then.passed, now.passed).next().is_some();

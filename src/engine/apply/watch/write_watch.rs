@@ -12,7 +12,7 @@ use crate::engine::apply::replay::records::{self, Records};
 use crate::engine::apply::step::{guards, key_fence, temporary_triggers};
 use crate::engine::apply::trigger_cache;
 use crate::engine::shadow_table::own_triggers::list_triggers;
-use crate::plan::{GuardObject, Method, RecordTable, Replay, WRITTEN_KEYS_TABLE, Watch, WatchRecord};
+use crate::plan::{GuardObject, Method, Replay, WRITTEN_KEYS_TABLE, Watch, WatchRecord};
 use crate::run::Answer;
 use crate::server_error;
 use crate::sql::TableName;
@@ -99,15 +99,8 @@ pub(super) async fn clear_records(
     Ok(())
 }
 
-/// A watch's triggers as this release writes them. A stopped run of an earlier one has planned other handlers.
-fn planned_triggers(cx: &Context<'_>, watch: &Watch) -> Vec<GuardObject> {
-    let records = RecordTable { home: cx.nodes.speller.home(), watch: &watch.name };
-    let safe = |trigger: &GuardObject| GuardObject { create: records.made_safe(&trigger.create), ..trigger.clone() };
-    watch.triggers.iter().map(safe).collect()
-}
-
 async fn add_missing(cx: &mut Context<'_>, watch: &Watch) -> Result<(), ClusterError> {
-    guards::add_missing(cx, &planned_triggers(cx, watch), &guards::empty_sql_mode_setup()).await
+    guards::add_missing(cx, &watch.triggers, &guards::empty_sql_mode_setup()).await
 }
 
 /// Puts the triggers back on the watched table as they were planned. One that is in its place is replaced without a gap.
@@ -115,7 +108,7 @@ pub(super) async fn restore_triggers(cx: &mut Context<'_>, watch: &Watch) -> Res
     if signs::has_renamed_table(cx, watch) {
         return Ok(());
     }
-    let planned = planned_triggers(cx, watch);
+    let planned = &watch.triggers;
     let copies = watch.replay.as_ref().and_then(|replay| replay.copies.as_deref());
     let tables = Vec::from_iter([&watch.table].into_iter().chain(copies.map(|copies| &copies.table)));
     let mut in_place = Vec::new();

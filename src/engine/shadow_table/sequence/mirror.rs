@@ -4,14 +4,17 @@ use super::foreign_keys::{relink, stop_restricting};
 use super::side_effects::exact_alter;
 use super::triggers::{drop_temporary, make_mirrors};
 use super::{Halt, Sequence, Site, drop_table, session_setup_for};
-use crate::cluster::ClusterError;
 use crate::cluster::facts::stopwords::Stopwords;
+use crate::cluster::{ClusterError, Session, exact_table};
+use crate::ddl::ast::Body;
+use crate::ddl::parse;
 use crate::engine::shadow_table::surroundings::{definition, show_create};
 use crate::ordering::{NodeDdl, comment_for_all_servers};
 use crate::plan::facts::TableName;
 use crate::plan::{Keyless, ShadowTable, shape};
 use crate::retry::{Backoff, retry};
 use crate::run::Fault;
+use crate::sql::Dialect;
 
 /// The most attempts to raise the shadow table's AUTO_INCREMENT to the original's, which client inserts keep advancing.
 const RAISE_COUNTER_ATTEMPTS: usize = 3;
@@ -35,7 +38,7 @@ impl Sequence<'_> {
         // Today's `sql_mode` may refuse the old definition, such as the zero date that the change is to remove.
         let lenient = setup.set("sql_mode = ''");
         let prefix = stopwords(site, &table.table).await?.as_ref().map(Stopwords::prefix).unwrap_or_default();
-        let create = format!("{prefix}CREATE TABLE {} LIKE {}", draft.quoted(), table.table.quoted());
+        let create = prefix + &create_alike(site.writer().await?, &table.table, &draft).await?;
         if is_draft_made_locally(site).await? {
             site.on_each_node(&NodeDdl::for_all(site.node_count(), &lenient, &create)).await?;
         } else {
@@ -123,6 +126,28 @@ impl Sequence<'_> {
         }
         Ok(())
     }
+}
+
+/// The CREATE of an empty table like `table`, without its foreign keys and its counter.
+///
+/// LIKE leaves out DATA DIRECTORY, and no ALTER adds it (10.11.19). So the definition of a table that has one is written out.
+async fn create_alike(session: &mut Session, table: &TableName, new: &TableName) -> Result<String, ClusterError> {
+    let like = format!("CREATE TABLE {} LIKE {}", new.quoted(), table.quoted());
+    let printed = show_create(session, table).await?;
+    if !printed.contains(" DIRECTORY") {
+        return Ok(like);
+    }
+    let mut sql = exact_table(session, table, &printed).await?;
+    let Body::CreateTable(create) = parse(&sql, Dialect::new(session.version()?)).body else { return Ok(like) };
+    // From the end of the text to its beginning, so that the earlier places stay valid.
+    for counter in create.options.iter().filter(|option| option.name == "auto_increment") {
+        sql.replace_range(counter.span.range(), "");
+    }
+    for key in create.foreign_keys.iter().rev().map(|key| key.span.range()) {
+        sql.replace_range(sql[..key.start].rfind(',').unwrap_or(key.start)..key.end, "");
+    }
+    sql.replace_range(create.table.span().range(), &new.quoted());
+    Ok(sql)
 }
 
 pub(super) async fn drop_claims(site: &mut impl Site, table: &ShadowTable) -> Result<(), Halt> {

@@ -40,7 +40,7 @@ impl TableRecord {
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Handover {
     pub(crate) surroundings: Surroundings,
-    /// Each table as it is, and the digest of its shadow table. A swap of format 4 has none, and is not proven.
+    /// Each table as it is, and the digest of its shadow table. A swap without them is not proven.
     #[serde(default)]
     tables: Vec<(TableRecord, String)>,
     /// The collations of the databases in which triggers are made.

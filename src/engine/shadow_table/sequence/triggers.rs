@@ -18,15 +18,16 @@ use std::collections::BTreeMap;
 
 use super::{Halt, Sequence, Site};
 use crate::cluster::{ClusterError, Session, quote_name};
-use crate::ddl::handler::{Handler, unsafe_handler};
+use crate::ddl::handler::Handler;
 use crate::engine::shadow_table::own_triggers::{
     EMPTY_TRIGGER_BODY, OwnTrigger, Source, create_trigger_sql, list_triggers, temporary_trigger_names,
 };
 use crate::groups::grouped;
 use crate::ordering::NodeDdl;
 use crate::plan::facts::TableName;
-use crate::plan::{Mirror, ShadowTable, TriggerKind};
+use crate::plan::{ShadowTable, TriggerKind};
 use crate::sql::{SessionSetup, quote_account};
+use crate::stored::triggers::SWITCH_HANDLER;
 
 /// Makes the mirror triggers of `table` on the table `on`, on every node.
 pub(super) async fn make_mirrors(
@@ -45,7 +46,7 @@ pub(super) async fn make_mirrors(
             let first = there.iter().map(|(it, _)| it).find(|it| it.moment == moment && !it.name.contains(&table.tag));
             let (name, on) = (quote_name(&mirror.trigger), quote_name(&on.table));
             let head = format!("{definer}TRIGGER {name} {moment} ON {on} FOR EACH ROW");
-            let sql = create_trigger_sql(&head, first, &Mirror::with_current_handlers(&mirror.trigger, &mirror.body));
+            let sql = create_trigger_sql(&head, first, &mirror.body);
             list.push(NodeDdl::new(node, &sequence.row_setup(table), &sql).dated_ahead());
         }
     }
@@ -295,7 +296,7 @@ impl Switch {
 
     /// Also in the switch of a run that an earlier release has left.
     fn unwrap_body<'b>(self, table: &ShadowTable, body: &'b str) -> Option<&'b str> {
-        let heads = [self.head(table), self.head_with(table, unsafe_handler::SWITCH_HANDLER)];
+        let heads = [self.head(table), self.head_with(table, SWITCH_HANDLER)];
         heads.iter().find_map(|head| body.strip_prefix(head))?.strip_suffix(Self::TAIL)
     }
 }

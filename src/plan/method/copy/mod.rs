@@ -1,4 +1,4 @@
-//! What the shadow table, the shadow column and pt-osc share.
+//! What a copy must keep of a table: its shape, its values, and the settings of its migration.
 
 pub(in crate::plan) mod session;
 pub(in crate::plan) mod values;

@@ -1,7 +1,7 @@
-//! Which settings of a migration's session a table copy can do without, and which reach the tool's session.
+//! Which settings of a migration's session a table copy can do without, and which reach the copy's session.
 
 use crate::ddl::ast::{Assignment, Body, Scope, Statement};
-use crate::ddl::rewrite::safe_conversions::{mode_words, unlisted_mode};
+use crate::ddl::rewrite::safe_conversions::unlisted_mode;
 use crate::ddl::{ServerProfile, parse};
 use crate::plan::{InCopy, SessionVariable};
 use crate::sql::{Dialect, TokenKind, tokens};
@@ -39,13 +39,6 @@ pub(crate) fn time_zone(statement: &Statement, text: &str, session: &[String], d
     matches!(tokens(&zone, dialect)[..], [only] if only.kind != TokenKind::Variable).then_some(zone)
 }
 
-/// What copies the table.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Copier {
-    ShadowTable,
-    PtOsc { converts_by_zone: bool },
-}
-
 /// The `SET STATEMENT .. FOR ` under which an empty shadow table is altered, or nothing.
 pub(crate) fn draft_prefix(statement: &Statement, text: &str, session: &[String], dialect: Dialect) -> String {
     let is_for_draft = |name: &str| SessionVariable::named(name).is_some_and(|it| it.in_copy == InCopy::Draft);
@@ -62,7 +55,6 @@ pub(crate) fn objections(
     text: &str,
     session: &[String],
     profile: &ServerProfile,
-    copier: Copier,
 ) -> Vec<String> {
     let dialect = profile.settings.dialect;
     let settings = settings_in_force(statement, text, session, dialect);
@@ -70,14 +62,13 @@ pub(crate) fn objections(
         let Some(variable) = SessionVariable::named(name) else { return false };
         match variable.in_copy {
             _ if value.eq_ignore_ascii_case("default") || !variable.is_read_by(statement) => true,
-            InCopy::Needless => true,
+            InCopy::Needless | InCopy::Zone => true,
             InCopy::Session => !own,
-            InCopy::Draft => copier == Copier::ShadowTable && !value.contains('@'),
+            InCopy::Draft => !value.contains('@'),
             InCopy::Charset => {
                 let needed = if text.chars().any(|char| char.len_utf8() == 4) { "utf8mb4" } else { "utf8" };
                 text.is_ascii() || value.trim_matches(['\'', '"']).to_ascii_lowercase().starts_with(needed)
             }
-            InCopy::Zone => copier != Copier::PtOsc { converts_by_zone: true },
             InCopy::Lost => false,
         }
     };
@@ -91,13 +82,6 @@ pub(crate) fn objections(
     }
     found.extend(unlisted_mode(&profile.sql_mode).map(unknown_mode_objection));
     found
-}
-
-/// Why pt-osc cannot copy under this `sql_mode`.
-pub(crate) fn sql_mode_objection(sql_mode: &str) -> Option<String> {
-    // The tool reads the definition with backslashes as escapes, and would create the copy without.
-    let escapes = || mode_words(sql_mode)?.into_iter().find(|word| *word == "NO_BACKSLASH_ESCAPES");
-    unlisted_mode(sql_mode).or_else(escapes).map(unknown_mode_objection)
 }
 
 fn unknown_mode_objection(mode: &str) -> String {

@@ -66,17 +66,6 @@ pub const KEPT_COPY: Change = Change { name: "keep-old", policy: "keep_old = '7d
 
 const GUARDS: Change = Change { name: "guards", method: "rsu", steps: 30, ..COPY };
 
-const SHADOW_COLUMN: Change = Change {
-    name: "shadow-column",
-    sql: "ALTER TABLE accounts MODIFY balance VARCHAR(20) NOT NULL",
-    policy: "forbid = ['toi', 'split', 'rsu', 'shadow-table', 'pt-osc']",
-    shows_in: "information_schema.columns WHERE table_schema = 'app' AND column_name = 'balance' AND data_type = 'varchar'",
-    steps: 35,
-    ..TOI
-};
-
-const PT_OSC: Change = Change { name: "pt-osc", method: "pt-osc", policy: "", steps: 8, ..SHADOW_COLUMN };
-
 const BACKFILL: Change = Change {
     name: "backfill",
     sql: "ALTER TABLE accounts ADD COLUMN visits INT NOT NULL DEFAULT 0; UPDATE accounts SET visits = visits + 1",
@@ -105,5 +94,4 @@ pub const LARGE_DROP: Change = Change {
     ..TOI
 };
 
-pub const ALL: [Change; 12] =
-    [COPY, ROLL, KEPT_COPY, GUARDS, LARGE_COPY, INDEX, SHADOW_COLUMN, TRIGGER, PT_OSC, BACKFILL, LARGE_DROP, TOI];
+pub const ALL: [Change; 10] = [COPY, ROLL, KEPT_COPY, GUARDS, LARGE_COPY, INDEX, TRIGGER, BACKFILL, LARGE_DROP, TOI];

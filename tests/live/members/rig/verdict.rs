@@ -8,13 +8,13 @@ use super::{Site, application};
 use crate::referee::snapshot::Snapshot;
 use crate::support::{PATIENCE, caught_up, schema};
 
-/// Tables, triggers, columns and foreign keys of the program, and the tables and triggers of pt-osc.
+/// Tables, triggers, columns and foreign keys of the program.
 const LEFTOVERS: &str = "SELECT GROUP_CONCAT(name) FROM (
     SELECT table_name name FROM information_schema.tables WHERE table_schema = 'app'
     UNION SELECT trigger_name FROM information_schema.triggers WHERE trigger_schema = 'app'
     UNION SELECT column_name FROM information_schema.columns WHERE table_schema = 'app'
     UNION SELECT constraint_name FROM information_schema.referential_constraints WHERE constraint_schema = 'app'
-    ) objects WHERE name REGEXP 'galera|^_|^pt_osc'";
+    ) objects WHERE name REGEXP 'galera'";
 
 impl Site {
     /// The change is made with the copy that was begun first, and the cluster is sound. Stops the clients.

@@ -42,7 +42,7 @@ pub const POLICIES: &[Policy] = &[
     DEFAULT,
     Policy { name: "large", rows: 1200, seems_large: true, ..DEFAULT },
     Policy { name: "online", lines: &[TINY_STALL], ..DEFAULT },
-    Policy { name: "online-without-copy", lines: &[TINY_STALL, "forbid = [\"pt-osc\"]"], ..DEFAULT },
+    Policy { name: "online-without-copy", lines: &[TINY_STALL, "forbid = [\"shadow-table\"]"], ..DEFAULT },
     Policy { name: "chunks", lines: &[TINY_STALL], rows: 1200, ..DEFAULT },
     Policy { name: "large-without-roll", lines: &[TINY_STALL, "forbid = [\"rsu\"]"], rows: 1200, seems_large: true },
 ];

@@ -28,12 +28,8 @@ const COMMIT_UNKNOWN: &str = "it is unknown whether it was committed";
 const STATED_ERRORS: [(u16, &str); 2] = [(1020, "Record has changed"), (1064, "has an error in its body")];
 
 /// Methods, by what the plans in the journal or the program's lines say.
-const PLANNED: [(&str, &str); 4] = [
-    ("new-column", "galera_schema_new_"),
-    ("replay", "\"backfill-replayed\""),
-    ("replay", LATE_REPLAY),
-    ("fence", "\"writes-fenced\""),
-];
+const PLANNED: [(&str, &str); 3] =
+    [("replay", "\"backfill-replayed\""), ("replay", LATE_REPLAY), ("fence", "\"writes-fenced\"")];
 const PRINTED: [(&str, &str); 6] = [
     ("toi", "all   answered in"),
     ("rsu", "out of rotation"),

@@ -42,7 +42,7 @@ pub(super) fn page(forecast: &Forecast, next: Option<&str>) -> String {
 }
 
 fn lines(number: usize, step: &Step) -> String {
-    let method = Vec::from_iter(step.methods.iter().map(|method| method.label())).join("+");
+    let method = Vec::from_iter(step.methods.iter().map(|method| method.name())).join("+");
     let time = step.seconds.map_or_else(|| "unknown".to_owned(), seconds);
     let stall = step.stall_seconds.filter(|stall| *stall >= 0.1);
     let first = match step.rows {

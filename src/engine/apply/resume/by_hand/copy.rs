@@ -1,18 +1,14 @@
 //! Ends a copy by hand. No swap is ever listed: only a run can prove that the copy has all rows.
 
-use std::collections::BTreeSet;
-
 use super::repair_script::RepairScript;
 use super::unsupported_halt;
-use crate::engine::apply::method::shadow_column::{Stage, stages};
 use crate::engine::apply::sender::discard::discarded;
 use crate::engine::apply::shadow_table::journal::HANDOVER;
-use crate::engine::pt_osc::leftovers::{Names, traces};
 use crate::engine::runtime::fingerprint::{affected_objects, fingerprint};
 use crate::engine::shadow_table::old_tables::exists;
-use crate::engine::shadow_table::sequence::{Halt, Sequence, Site, session_setup_for};
+use crate::engine::shadow_table::sequence::{Halt, Sequence, Site};
 use crate::ordering::SMALL_FILE_BYTES;
-use crate::plan::{PlannedStatement, ShadowColumn};
+use crate::plan::PlannedStatement;
 use crate::run::{Direction, State};
 use crate::sql::quote_text;
 
@@ -32,12 +28,7 @@ pub(super) async fn write_repair(
             script.drop_on_each_node(&table).await?;
         }
     }
-    let is_swapped = match (pass[0].shadow_column(), pass[0].copy()) {
-        (Some(change), _) => repair_shadow_column(script, change).await?,
-        (_, Some(copy)) => repair_pt_osc(script, &Names::of(run, copy)).await?,
-        _ => repair_shadow_tables(script, run, pass[0]).await?,
-    };
-    let is_swapped = match is_swapped {
+    let is_swapped = match repair_shadow_tables(script, run, pass[0]).await? {
         Some(seen) => seen,
         None if state.all_hold(pass.len()) => true,
         None => {
@@ -48,7 +39,7 @@ pub(super) async fn write_repair(
     Ok(if is_swapped { Direction::Forward } else { Direction::Back })
 }
 
-/// This and the next two say whether the swap has happened. `None`: nothing is left that would show it.
+/// Says whether the swap has happened. `None`: nothing is left that would show it.
 async fn repair_shadow_tables(
     script: &mut RepairScript<'_>,
     run: &str,
@@ -86,39 +77,4 @@ async fn repair_shadow_tables(
     let has_shadow = script.nodes_having(&table.shadow()).await? > 0;
     script.why = "Remove the shadow table and its mirror.";
     sequence.discard(script).await.map(|()| has_shadow.then_some(false))
-}
-
-async fn repair_shadow_column(script: &mut RepairScript<'_>, change: &ShadowColumn) -> Result<Option<bool>, Halt> {
-    let mut stages = stages(script.nodes, change).await?;
-    stages.dedup();
-    let [stage] = stages[..] else {
-        return Err(unsupported_halt(format!("The nodes differ in the columns of {}.", change.table)));
-    };
-    script.why = "Remove the triggers, and then the hidden column that they write to.";
-    script.drop_triggers(change.triggers.iter()).await?;
-    if stage == Stage::Alone {
-        return Ok(None);
-    }
-    script.everywhere(&session_setup_for(&change.table), &change.drop).await.map(|()| Some(stage == Stage::Swapped))
-}
-
-async fn repair_pt_osc(script: &mut RepairScript<'_>, names: &Names) -> Result<Option<bool>, Halt> {
-    script.why = "Remove the triggers of pt-osc, and then the table that is not in use.";
-    let mut all = Vec::new();
-    for node in 0..script.node_count() {
-        all.push(traces(script.node(node).await?, names).await?);
-    }
-    let (has_new, has_old) = (all.iter().any(|it| it.new), all.iter().any(|it| it.old));
-    if has_new && has_old || all.iter().any(|it| !it.sessions.is_empty()) {
-        return Err(unsupported_halt("pt-osc is still at work, or the nodes differ in its tables.".to_owned()));
-    }
-    for trigger in BTreeSet::from_iter(all.iter().flat_map(|it| &it.triggers)) {
-        // Replicas have these triggers too.
-        let gtid = script.next_gtid();
-        for node in 0..all.len() {
-            script.drop_trigger(node, &names.database, trigger, gtid).await?;
-        }
-    }
-    script.drop_table(&names.database, if has_old { &names.old } else { &names.new }).await?;
-    Ok((has_new || has_old).then_some(has_old))
 }

@@ -61,6 +61,8 @@ async fn repairs(mut script: RepairScript<'_>, run: &str, plan: &Plan, state: &S
             roll.write_repair(&mut script, direction).await?;
             repairs.push(finish_repair(&mut script, plan, state, direction).await?);
         }
+    } else if first.retired_copy().is_some() {
+        return Err(unsupported_halt(format!("Statement {} has a method of an earlier release.", first.index)));
     } else if first.method().swaps() {
         let direction = copy::write_repair(&mut script, run, &statements, state).await?;
         repairs.push(finish_repair(&mut script, plan, state, direction).await?);
