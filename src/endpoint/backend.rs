@@ -2,10 +2,10 @@
 
 use std::io;
 
-use super::replay::EarlyCommit;
 use super::response::{
     AUTOCOMMIT, Form, IN_TRANSACTION, Kind, NO_BACKSLASH_ESCAPES, Response, ResponseState, length_encoded_int,
 };
+use super::run_once::EarlyCommit;
 use super::transaction::Status;
 use crate::server_error;
 use crate::wire::{Agreed, HEADER_BYTES, MAX_PAYLOAD_BYTES, Wire, packets, read_head};

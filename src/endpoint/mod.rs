@@ -10,9 +10,9 @@ mod classify;
 mod client;
 mod dry_run;
 mod parsed;
-pub(crate) mod replay;
 mod response;
 mod retry;
+pub(crate) mod run_once;
 mod shape;
 mod sizes;
 mod transaction;
@@ -31,8 +31,8 @@ use tokio::time::{Instant, sleep};
 
 pub(crate) use backend::{BackendConnection, Reply, ServerError, Texts};
 pub(crate) use dry_run::{Throwaway, Trial, TriedWrite};
-pub(crate) use replay::Write;
-use replay::{Answer, Doubt, EarlyCommit, MemoryIndex, Replay};
+pub(crate) use run_once::Write;
+use run_once::{Answer, Doubt, EarlyCommit, MemoryIndex, RunOnce};
 use sizes::Sizes;
 pub(crate) use sizes::TableSize;
 pub(crate) use write_set::{Stall, WriteSet};
@@ -233,7 +233,7 @@ struct EndpointState {
     doors: watch::Receiver<Doors>,
     sessions: Sessions,
     unreplicated: Unreplicated,
-    replay: Arc<Mutex<Replay>>,
+    run_once: Arc<Mutex<RunOnce>>,
     seen: Arc<Mutex<Seen>>,
     throwaway: Option<Throwaway>,
     policy: Arc<Policy>,
@@ -263,8 +263,8 @@ enum Doors {
 const TRANSACTION_DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl EndpointState {
-    fn replay(&self) -> MutexGuard<'_, Replay> {
-        locked(&self.replay)
+    fn run_once(&self) -> MutexGuard<'_, RunOnce> {
+        locked(&self.run_once)
     }
 
     /// A client works with this default database, or with none.
@@ -359,7 +359,7 @@ impl Endpoint {
             doors: seen,
             sessions: Arc::default(),
             unreplicated: Arc::default(),
-            replay: Arc::default(),
+            run_once: Arc::default(),
             seen: Arc::default(),
             throwaway,
             policy: Arc::new(settings.policy.clone()),
@@ -389,8 +389,8 @@ impl Endpoint {
     }
 
     /// What earlier commands have completed, and how far the clients have come in it.
-    pub(crate) fn replay(&self) -> MutexGuard<'_, Replay> {
-        self.shared.replay()
+    pub(crate) fn run_once(&self) -> MutexGuard<'_, RunOnce> {
+        self.shared.run_once()
     }
 
     /// What the clients have done so far.

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::classify::Intent;
-use super::replay::{Doubt, EarlyCommit, Write};
+use super::run_once::{Doubt, EarlyCommit, Write};
 use super::write_set::{Stall, WriteSet};
 use crate::plan::{MAX_ROWS_PER_TRANSACTION, MIN_CHUNK_ROWS};
 use crate::sql::{self, Dialect};

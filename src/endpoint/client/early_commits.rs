@@ -6,7 +6,7 @@ use tokio::sync::oneshot;
 
 use super::Client;
 use crate::endpoint::backend::Reply;
-use crate::endpoint::replay::{Answer, EarlyCommit, Target, Write};
+use crate::endpoint::run_once::{Answer, EarlyCommit, Target, Write};
 use crate::endpoint::transaction::End;
 use crate::endpoint::{Overwrite, Request, digest};
 
@@ -32,25 +32,25 @@ impl Client {
         if end == End::Committed {
             return self.tell_engine(|waiting| Request::Settled(early_commits, waiting)).await;
         }
-        self.shared.replay().stranded.extend(early_commits.iter().cloned());
+        self.shared.run_once().stranded.extend(early_commits.iter().cloned());
         self.tell_engine(|waiting| Request::Stranded(early_commits, waiting)).await;
     }
 
     /// Takes the stranded early commit of this same statement.
     pub(super) fn take_stranded_by(&self, text: &str) -> Option<EarlyCommit> {
-        let (digest, stranded) = (digest(text, self.dialect, &[]), &mut self.shared.replay().stranded);
+        let (digest, stranded) = (digest(text, self.dialect, &[]), &mut self.shared.run_once().stranded);
         let at = stranded.iter().position(|early| early.digest == digest)?;
         Some(stranded.remove(at))
     }
 
     /// The answer to a row change that must not run because it would change stranded rows again: an OK, or a refusal.
     pub(super) async fn reply_if_stranded(&mut self, text: &str, write: &Write) -> io::Result<Option<Reply>> {
-        if self.shared.replay().stranded.is_empty() {
+        if self.shared.run_once().stranded.is_empty() {
             return Ok(None);
         }
         let Some(target) = Target::of(text, self.dialect, &write.database) else { return Ok(None) };
         let digest = digest(text, self.dialect, &[]);
-        let mut overlapping = self.shared.replay().stranded.clone();
+        let mut overlapping = self.shared.run_once().stranded.clone();
         overlapping.retain(|early| early.target.overlaps(&target));
         overlapping.sort_by_key(|early| !early.is_retried_by(&digest));
         for early in overlapping {
@@ -60,7 +60,7 @@ impl Client {
                 Ok(answer) => answer,
                 Err(refusal) => return Ok(Some(refusal)),
             };
-            self.shared.replay().stranded.retain(|other| other.id != early.id);
+            self.shared.run_once().stranded.retain(|other| other.id != early.id);
             if answer == Answer::RunAgain {
                 self.end_early_commits(vec![early], End::Committed).await;
                 continue;

@@ -4,11 +4,11 @@
 use std::io;
 
 use super::Client;
-use crate::ddl::ast::{Body, CreateSource, Kind, Statement};
+use crate::ddl::ast::{Body, CreateSource, Kind, ObjectName, Statement};
 use crate::ddl::parse;
 use crate::endpoint::Reply;
 use crate::server_error;
-use crate::sql::{Dialect, Span, TokenKind, is_invisible, spliced, tokens};
+use crate::sql::{Dialect, Span, TokenKind, is_invisible, quote_name, spliced, tokens};
 
 const MIXES_TEMPORARY_TABLES: &str =
     "This statement names both temporary and other tables, and was not run. Send one for each kind.";
@@ -99,6 +99,25 @@ impl Client {
         let decoded = |value: Option<String>| String::from_utf8(hex::decode(value?).ok()?).ok();
         let texts: Option<Vec<String>> = row.into_iter().map(decoded).collect();
         Ok(texts.map(|texts| spliced(text, places.iter().map(|place| place.range()).zip(texts))))
+    }
+
+    /// Whether all these tables are temporary ones of the session, which no other node knows.
+    pub(super) async fn is_temporary(&mut self, tables: &[ObjectName]) -> io::Result<bool> {
+        for table in tables {
+            let database = table.database.as_ref().map(|name| name.value.as_str());
+            if !self.is_temporary_table(database, &table.name.value).await? {
+                return Ok(false);
+            }
+        }
+        Ok(!tables.is_empty())
+    }
+
+    pub(super) async fn is_temporary_table(&mut self, database: Option<&str>, table: &str) -> io::Result<bool> {
+        let database = database.map_or_else(String::new, |name| quote_name(name) + ".");
+        let sql = format!("SHOW CREATE TABLE {database}{}", quote_name(table));
+        let rows = self.backend.lock().await.values(&sql).await?;
+        let definition = rows.first().and_then(|row| row.get(1)).and_then(Option::as_deref);
+        Ok(definition.is_some_and(|text| text.starts_with("CREATE TEMPORARY")))
     }
 
     /// Whether a new table takes its definition or its rows from a temporary one.

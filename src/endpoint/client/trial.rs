@@ -10,8 +10,8 @@ use super::row_change::Sent;
 use crate::endpoint::backend::Reply;
 use crate::endpoint::classify::Intent;
 use crate::endpoint::dry_run::{Throwaway, Trial, TriedWrite};
-use crate::endpoint::replay::{EarlyCommit, Target};
 use crate::endpoint::response::Kind;
+use crate::endpoint::run_once::{EarlyCommit, Target};
 use crate::endpoint::transaction::{End, Handling};
 use crate::endpoint::{Request, digest, parsed};
 

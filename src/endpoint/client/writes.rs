@@ -11,7 +11,7 @@ use crate::ddl::ast::{Class, Kind};
 use crate::dml::{Change, Clauses, SessionUse, Verb};
 use crate::endpoint::backend::Reply;
 use crate::endpoint::classify::Intent;
-use crate::endpoint::replay::{Answer, Doubt, MemoryIndex, Ran, Verdict, Write};
+use crate::endpoint::run_once::{Answer, Doubt, MemoryIndex, Ran, Verdict, Write};
 use crate::endpoint::transaction::End;
 use crate::endpoint::{Repetition, Request, Trial, Waiting, digest, parsed};
 use crate::server_error;
@@ -61,8 +61,8 @@ impl Client {
 
     /// Whether row changes are still looked at one by one. None may pass unseen while rows could be changed twice.
     fn looks_at_writes(&self) -> bool {
-        let replay = self.shared.replay();
-        self.writes.count < MAX_RECORDED_WRITES || !replay.stranded.is_empty() || replay.skips_other_values()
+        let run_once = self.shared.run_once();
+        self.writes.count < MAX_RECORDED_WRITES || !run_once.stranded.is_empty() || run_once.skips_other_values()
     }
 
     /// Notes what a statement reads and writes.
@@ -78,7 +78,7 @@ impl Client {
                 self.shared.note_query(text);
                 let tables = tables_read(text, self.dialect);
                 self.report(|| Trial::Read(tables.clone()));
-                self.shared.replay().note_read(tables);
+                self.shared.run_once().note_read(tables);
             }
             _ => {}
         }
@@ -108,7 +108,7 @@ impl Client {
         // A password can be guessed from its digest.
         let digest = digest(&inner, self.dialect, if has_secret_keyword(&inner) { &[] } else { values });
         let tables = Vec::from_iter(changed.iter().map(|(_, table)| table.to_lowercase()));
-        let verdict = self.shared.replay().verdict_on_write(&database, &digest, &tables);
+        let verdict = self.shared.run_once().verdict_on_write(&database, &digest, &tables);
         let doubt = match () {
             () if self.writes.count == MAX_RECORDED_WRITES => Some(Doubt::LastRecorded),
             () if sets_variables(&inner, asked, self.dialect) => Some(Doubt::NeedsResult),
@@ -138,7 +138,7 @@ impl Client {
         Ok(expected.map(|mut expected| {
             // The journal knows a statement that the engine has run by its text alone.
             let of_text = digest(bound, self.dialect, &[]);
-            let verdict = self.shared.replay().verdict(&expected.write.database, &of_text);
+            let verdict = self.shared.run_once().verdict(&expected.write.database, &of_text);
             if matches!(expected.verdict, Verdict::New | Verdict::InDoubt(_, Doubt::OtherValues))
                 && verdict != Verdict::New
             {
@@ -205,7 +205,7 @@ impl Client {
     pub(super) async fn note_write_outcome(&mut self, expected: Option<Expected>, reply: Reply) -> io::Result<Reply> {
         let Some(Expected { write, verdict, after, .. }) = expected else { return Ok(reply) };
         self.transaction.writes.truncate(after);
-        let is_repeating = self.shared.replay().is_repeating(&write.database);
+        let is_repeating = self.shared.run_once().is_repeating(&write.database);
         match (&reply.error, verdict) {
             (Some(error), Verdict::DoneIfRefused(place))
                 if is_repeating && OUTDATED_WRITE_ERRORS.contains(&error.code) =>
@@ -215,7 +215,7 @@ impl Client {
             (Some(_), _) => self.tell_engine(|waiting| Request::Failed(write, waiting)).await,
             (None, _) => {
                 let digest = write.digest.as_deref().unwrap_or_default();
-                self.shared.replay().note_statement_ran(&write.database, digest, verdict, Ran::Rows(&write.tables));
+                self.shared.run_once().note_statement_ran(&write.database, digest, verdict, Ran::Rows(&write.tables));
                 let ((rows, id), doubt) = match reply.counts() {
                     Some(counts) => (counts, write.doubt),
                     None => ((0, 0), Some(Doubt::NeedsResult)),
@@ -232,13 +232,13 @@ impl Client {
     }
 
     async fn answer_again(&mut self, write: &Write, place: MemoryIndex) -> io::Result<Reply> {
-        let earlier = self.shared.replay().skip_as_continuation(&write.database, place).unwrap_or_default();
+        let earlier = self.shared.run_once().skip_as_continuation(&write.database, place).unwrap_or_default();
         self.reply_as_skipped(earlier.rows, earlier.id).await
     }
 
     /// The OK for a row change that is not run, with the row count and insert id that it has had.
     pub(super) async fn reply_as_skipped(&self, rows: u64, id: u64) -> io::Result<Reply> {
-        self.shared.replay().skipped_writes += 1;
+        self.shared.run_once().skipped_writes += 1;
         let mut backend = self.backend.lock().await;
         if id > 0 {
             backend.ask(&format!("SET SESSION last_insert_id = {id}")).await?;

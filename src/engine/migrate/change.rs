@@ -13,7 +13,7 @@ use super::tool_session::{ClientAccount, ToolSession, broken_session_failure, op
 use super::{Migration, unreplicated_names, without_run};
 use crate::ddl::Reason;
 use crate::ddl::ast::Kind;
-use crate::endpoint::replay::{Answer, Stop, Verdict};
+use crate::endpoint::run_once::{Answer, Stop, Verdict};
 use crate::endpoint::{Change, Committed, Endpoint, Reply};
 use crate::engine::Signals;
 use crate::engine::apply::apply_for;

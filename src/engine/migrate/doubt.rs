@@ -6,7 +6,7 @@ use super::early_commit::describe_stranded;
 use super::question::{Question, Terms};
 use super::record::Entry;
 use super::refusal::{self, ClientError};
-use crate::endpoint::replay::{Answer, Doubt};
+use crate::endpoint::run_once::{Answer, Doubt};
 use crate::endpoint::{Endpoint, Overwrite, Repetition};
 use crate::engine::Signals;
 use crate::engine::runtime::reporter::Listener;
@@ -57,7 +57,7 @@ fn explain_doubt(doubt: Doubt) -> &'static str {
 /// The question whether to rerun a statement that an earlier attempt has sent. Yes runs it again.
 pub(super) fn question(repetition: &Repetition, endpoint: &Endpoint) -> Question {
     Question {
-        id: endpoint.replay().doubt_id(&repetition.database, repetition.place),
+        id: endpoint.run_once().doubt_id(&repetition.database, repetition.place),
         statement: one_line(&without_secrets(&repetition.sql)),
         conditions: vec![(RUN_AGAIN.to_owned(), explain_doubt(repetition.doubt).to_owned())],
     }
@@ -95,10 +95,10 @@ impl Migration<'_> {
     ) -> Result<Answer, ClientError> {
         let (Repetition { database, place, doubt, .. }, question) = (repetition, question(repetition, endpoint));
         if let Some(answer) = self.ask_skip_or_run(&question, sink, signals).await {
-            endpoint.replay().apply_answer(database, *place, *doubt, answer);
+            endpoint.run_once().apply_answer(database, *place, *doubt, answer);
             return Ok(answer);
         }
-        let likely = endpoint.replay().likely_answer(database, *place, *doubt);
+        let likely = endpoint.run_once().likely_answer(database, *place, *doubt);
         let accept = |code: &str| format!("{code}@{}", question.id);
         let next = likely.map(|answer| accept(if answer == Answer::RunAgain { RUN_AGAIN } else { SKIP_CODE }));
         let next = next.map(|answer| self.terms.command_line_accepting(&[answer], &endpoint.seen()));

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use super::Migration;
 use super::record::Entry;
-use crate::endpoint::replay::{EarlyCommit, Target};
+use crate::endpoint::run_once::{EarlyCommit, Target};
 use crate::endpoint::{Change, digest};
 use crate::engine::Signals;
 use crate::engine::runtime::reporter::{Listener, report_without_run};

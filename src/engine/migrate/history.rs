@@ -8,7 +8,7 @@ use super::still_applied::{are_still_applied, tables_created_after};
 use crate::cluster::Connector;
 use crate::cluster::journal::Journal;
 use crate::config::Settings;
-use crate::endpoint::replay::{Doubt, EarlyCommit, Memory};
+use crate::endpoint::run_once::{Doubt, EarlyCommit, Memory};
 use crate::failure::Failure;
 use crate::plan::Plan;
 

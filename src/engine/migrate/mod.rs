@@ -103,7 +103,7 @@ use super::{Signals, now};
 use crate::cluster::journal::{ENCLOSING_RUN_FIELD, NewRun};
 use crate::cluster::{ClusterError, Connector};
 use crate::config::{Address, Node, Settings};
-use crate::endpoint::replay::{Answer, EarlyCommit, Stop};
+use crate::endpoint::run_once::{Answer, EarlyCommit, Stop};
 use crate::endpoint::{Endpoint, Reply, Request, Write};
 use crate::engine::runtime::signals;
 use crate::engine::runtime::wait::Wait;
@@ -371,8 +371,8 @@ impl<'a> Migration<'a> {
         }
         let run = self.command.as_ref().map_or("", |command| command.writer.run());
         let history = History::read(self.connector, self.settings, &self.identity(), run).await?;
-        endpoint.replay().load(history.memories);
-        endpoint.replay().stranded = history.stranded;
+        endpoint.run_once().load(history.memories);
+        endpoint.run_once().stranded = history.stranded;
         if history.ledger.is_some() {
             self.load_fingerprints().await?;
         }
@@ -395,7 +395,7 @@ impl<'a> Migration<'a> {
         let used = endpoint.seen().databases.into_iter().chain(command.databases.iter().cloned());
         let cleaned: Vec<String> =
             used.filter(|name| self.terms.forgets && self.forgotten.insert(name.clone())).collect();
-        let adopted = std::mem::take(&mut endpoint.replay().adopted);
+        let adopted = std::mem::take(&mut endpoint.run_once().adopted);
         if !(cleaned.is_empty() && adopted.is_empty()) {
             command.changes_memory = true;
             self.record(Entry { cleaned, adopted, ..Entry::default() }).await;
@@ -564,8 +564,8 @@ impl<'a> Migration<'a> {
         self.store_fingerprints(exit_code != 0).await;
         let is_service = self.is_service();
         let (skipped, progressed) = {
-            let mut replay = endpoint.replay();
-            (std::mem::take(&mut replay.skipped_writes), std::mem::take(&mut replay.progressed))
+            let mut run_once = endpoint.run_once();
+            (std::mem::take(&mut run_once.skipped_writes), std::mem::take(&mut run_once.progressed))
         };
         if skipped > 0 {
             let text = format!("Row changes that were skipped, because an earlier start has run them: {skipped}.");
@@ -651,14 +651,14 @@ impl<'a> Migration<'a> {
     async fn record_writes(&mut self, mut writes: Vec<Write>, endpoint: &Endpoint) {
         self.sources.note_writes(&writes);
         for write in &mut writes {
-            let mut replay = endpoint.replay();
-            write.was_queried = !write.tables.is_empty() && replay.is_progress_note(write);
-            replay.note_written(write);
+            let mut run_once = endpoint.run_once();
+            write.was_queried = !write.tables.is_empty() && run_once.is_progress_note(write);
+            run_once.note_written(write);
         }
         let Some(command) = &mut self.command else { return };
         writes.retain(|write| !command.known_writes.contains(write));
         let Some(first) = writes.first() else { return };
-        let is_behind = endpoint.replay().is_behind(&first.database);
+        let is_behind = endpoint.run_once().is_behind(&first.database);
         for write in &writes {
             command.databases.insert(write.database.clone());
             match write.digest {

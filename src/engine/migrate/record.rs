@@ -10,7 +10,7 @@ use super::sources::Ledger;
 use super::still_applied::Left;
 use crate::cluster::journal::{Journal, RunRow};
 use crate::ddl::ast::Kind;
-use crate::endpoint::replay::{Completed, Doubt, EarlyCommit, Memory, Stop};
+use crate::endpoint::run_once::{Completed, Doubt, EarlyCommit, Memory, Stop};
 use crate::endpoint::{Stall, Write, digest};
 use crate::failure::Failure;
 use crate::plan::Plan;

@@ -1,7 +1,7 @@
 //! Looks up a tool's schema change among those that earlier attempts have completed, to decide whether it is skipped.
 
 use crate::ddl::ast::Kind;
-use crate::endpoint::replay::{Ran, Verdict};
+use crate::endpoint::run_once::{Ran, Verdict};
 use crate::endpoint::{Endpoint, Repetition, digest};
 use crate::sql::{Cursor, Dialect, tokens};
 
@@ -24,7 +24,7 @@ impl<'a> Resent<'a> {
         let if_not_exists =
             Cursor::new(sql, dialect, &tokens(sql, dialect)).find_phrase(&["IF", "NOT", "EXISTS"]).is_some();
         let is_conditional = tree.kind.name().starts_with("create_") && if_not_exists;
-        let verdict = match endpoint.replay().verdict(database, &digest) {
+        let verdict = match endpoint.run_once().verdict(database, &digest) {
             Verdict::InDoubt(place, _) if is_conditional => Verdict::DoneIfRefused(place),
             verdict => verdict,
         };
@@ -39,11 +39,11 @@ impl<'a> Resent<'a> {
 
     pub(super) fn note_skipped(&self) {
         if let Verdict::Done(place) | Verdict::DoneIfRefused(place) | Verdict::InDoubt(place, _) = self.verdict {
-            let mut replay = self.endpoint.replay();
+            let mut run_once = self.endpoint.run_once();
             if self.is_conditional {
-                replay.skip_completed(self.database, place)
+                run_once.skip_completed(self.database, place)
             } else {
-                replay.skip_as_continuation(self.database, place)
+                run_once.skip_as_continuation(self.database, place)
             };
         }
     }
@@ -57,6 +57,6 @@ impl<'a> Resent<'a> {
             Kind::TruncateTable => Ran::Rows(&self.names),
             _ => Ran::Schema { created },
         };
-        self.endpoint.replay().note_statement_ran(self.database, &self.digest, self.verdict, ran);
+        self.endpoint.run_once().note_statement_ran(self.database, &self.digest, self.verdict, ran);
     }
 }

@@ -30,7 +30,7 @@ use super::tool_session::{ToolSession, broken_session_failure};
 use crate::cluster::{Connector, Session};
 use crate::config::{Node, Settings};
 use crate::ddl::ast::Kind;
-use crate::endpoint::replay::{Answer, Verdict};
+use crate::endpoint::run_once::{Answer, Verdict};
 use crate::endpoint::{
     Announced, Announcement, Change, Committed, Endpoint, Repetition, Reply, Request, Throwaway, Trial, Weighing,
 };
@@ -88,8 +88,8 @@ impl<'a> DryRun<'a> {
         let Foresight { connector, settings, ref terms, .. } = self.foresight;
         if !terms.forgets {
             let history = History::read(connector, settings, command_line, "").await?;
-            endpoint.replay().load(history.memories);
-            endpoint.replay().stranded = history.stranded;
+            endpoint.run_once().load(history.memories);
+            endpoint.run_once().stranded = history.stranded;
             self.sources.inherit(history.ledger, !history.changed.is_empty());
         }
         Ok(())
@@ -175,7 +175,7 @@ impl<'a> DryRun<'a> {
     /// Decides by `--accept` whether a repeated statement is rerun. Without an answer it is skipped, and the question is reported.
     fn decide_skip_or_rerun(&mut self, repetition: &Repetition, endpoint: &Endpoint) -> Answer {
         let answer = self.given_answer(doubt::question(repetition, endpoint)).unwrap_or(Answer::PassOver);
-        endpoint.replay().apply_answer(&repetition.database, repetition.place, repetition.doubt, answer);
+        endpoint.run_once().apply_answer(&repetition.database, repetition.place, repetition.doubt, answer);
         answer
     }
 

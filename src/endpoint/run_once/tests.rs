@@ -35,22 +35,22 @@ fn tables(text: &str) -> Vec<String> {
 /// What becomes of each statement that is sent, where the server takes every one: `run`, `pass`, or the doubt, which is then passed
 /// over. The tool has queried the table `version`.
 fn outcomes(memory: Memory, sent: &str) -> String {
-    let mut replay = Replay::default();
-    replay.load(BTreeMap::from([(String::new(), vec![memory])]));
-    replay.note_read(["version".to_owned()]);
-    let mut outcome = |text: &str| match replay.verdict_on_write("", text, &tables(text)) {
+    let mut run_once = RunOnce::default();
+    run_once.load(BTreeMap::from([(String::new(), vec![memory])]));
+    run_once.note_read(["version".to_owned()]);
+    let mut outcome = |text: &str| match run_once.verdict_on_write("", text, &tables(text)) {
         Verdict::Done(place) => {
-            replay.skip_as_continuation("", place);
+            run_once.skip_as_continuation("", place);
             "pass".to_owned()
         }
         Verdict::InDoubt(place, doubt) => {
-            replay.apply_answer("", place, doubt, Answer::PassOver);
-            replay.skip_as_continuation("", place);
+            run_once.apply_answer("", place, doubt, Answer::PassOver);
+            run_once.skip_as_continuation("", place);
             format!("{doubt:?}")
         }
         verdict => {
             let tables = tables(text);
-            replay.note_statement_ran(
+            run_once.note_statement_ran(
                 "",
                 text,
                 verdict,

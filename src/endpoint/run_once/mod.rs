@@ -237,7 +237,7 @@ impl Sequence {
 
 /// What earlier commands have completed, by default database.
 #[derive(Debug, Default)]
-pub(crate) struct Replay {
+pub(crate) struct RunOnce {
     sequences: BTreeMap<String, Vec<Sequence>>,
     queried: Queried,
     /// The databases in which the command has sent a statement of a migration, and not only bookkeeping.
@@ -250,7 +250,7 @@ pub(crate) struct Replay {
     pub(crate) stranded: Vec<EarlyCommit>,
 }
 
-impl Replay {
+impl RunOnce {
     pub(crate) fn load(&mut self, memories: BTreeMap<String, Vec<Memory>>) {
         let sequence =
             |memory| Sequence { memory, passed: BTreeSet::new(), has_diverged: false, on_other_values: None };

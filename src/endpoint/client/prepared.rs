@@ -1,0 +1,129 @@
+//! Prepared statements: their texts are remembered, and each execution is treated as that text would be.
+
+use std::io;
+
+use super::query::readable;
+use super::refusals::{ONE_NODE_COMMENT_REFUSAL, not_utf8_refusal};
+use super::row_change::Sent;
+use super::{Client, command};
+use crate::ddl::ast::ObjectName;
+use crate::endpoint::bound_values::text_with_values;
+use crate::endpoint::classify::{Intent, PreparedText, classify};
+use crate::endpoint::response::Kind;
+use crate::endpoint::shape::{Extent, Shape};
+use crate::wire::{HEADER_BYTES, Message, error};
+use crate::{server_error, sql};
+
+impl Client {
+    /// PREPARE passes, and the text is remembered.
+    pub(super) async fn prepare(&mut self, message: &Message) -> io::Result<()> {
+        if sql::has_one_node_comment(&readable(&message.payload[1..])) {
+            self.prepared.forget_last();
+            return self.wire.send(&error(1, server_error::SYNTAX_ERROR, "42000", ONE_NODE_COMMENT_REFUSAL)).await;
+        }
+        let reply = self.backend.lock().await.forward(&message.payload, Kind::Prepared).await?;
+        if reply.error.is_none()
+            && let Some(number) =
+                reply.bytes.get(HEADER_BYTES + 1..HEADER_BYTES + 5).and_then(|four| four.try_into().ok())
+        {
+            let text = String::from_utf8_lossy(&message.payload[1..]).into_owned();
+            let database = match classify(&text, self.dialect) {
+                Intent::Change(_) => self.value("DATABASE()").await?,
+                Intent::Bulk(_) | Intent::Rows => Some(self.database().await?),
+                _ => None,
+            };
+            // After the number of the statement, those of its columns and its parameters.
+            let parameters = reply
+                .bytes
+                .get(HEADER_BYTES + 7..HEADER_BYTES + 9)
+                .map_or(0, |two| u16::from_le_bytes([two[0], two[1]]));
+            self.prepared.keep(u32::from_le_bytes(number), parameters.into(), PreparedText { text, database });
+        } else {
+            self.prepared.forget_last();
+        }
+        self.wire.send(&reply.bytes).await
+    }
+
+    pub(super) async fn execute(&mut self, message: &Message) -> io::Result<()> {
+        let message = &self.prepared.with_types(message);
+        let (text, database) = self.prepared.numbered(&message.payload).map(|it| (it.text, it.database)).unzip();
+        let database = database.flatten();
+        let found = text.as_deref().map_or(Intent::Other, |text| classify(text, self.dialect));
+        // What was no UTF-8 has lost letters.
+        let is_exact = text.as_ref().is_none_or(|text| !text.contains(char::REPLACEMENT_CHARACTER));
+        if matches!(found, Intent::Change(_)) && !is_exact {
+            return self.wire.send(&not_utf8_refusal().renumbered_packets(&mut message.next_number())).await;
+        }
+        if let Some(refusal) = self.refuse_unreplicated_write(text.as_deref().unwrap_or_default(), &found).await? {
+            return self.wire.send(&refusal.renumbered_packets(&mut message.next_number())).await;
+        }
+        if let (Some(text), Intent::Change(tables)) = (&text, &found)
+            && !self.is_temporary(tables).await?
+        {
+            let mut number = message.next_number();
+            let reply = self.run_change_in_database(database, text, &mut number).await?;
+            self.after_statement(reply.error.is_some()).await;
+            return self.wire.send(&reply.renumbered_packets(&mut number)).await;
+        }
+        let text = text.unwrap_or_default();
+        // The values come after the command and the statement's number. Long ones were sent ahead, and are not known here.
+        let values = message.payload.get(5..).filter(|_| !std::mem::take(&mut self.has_long_data));
+        let mut number = message.next_number();
+        if self.commits_rows(&text, &found) {
+            let reply = match self.objection_to_commit(&mut number).await? {
+                Some(refusal) => refusal,
+                None => {
+                    self.track_session_effects(&text, &found);
+                    self.backend.lock().await.forward(&message.payload, Kind::Results).await?
+                }
+            };
+            self.after_statement(reply.error.is_some()).await;
+            return self.wire.send(&reply.renumbered_packets(&mut number)).await;
+        }
+        if !found.may_change_rows() {
+            self.announce_query(&text, &found).await;
+            self.track_session_effects(&text, &found);
+            return self.relay_statement(message).await;
+        }
+        let is_known = is_exact && values.is_some() && database == Some(self.database().await?);
+        let bound = is_known.then(|| text_with_values(&text, &message.payload, self.dialect)).flatten();
+        let found = match (&bound, found) {
+            (Some(bound), _) => classify(bound, self.dialect),
+            (None, Intent::Bulk(_)) => Intent::Rows,
+            (None, found) => found,
+        };
+        let expected = match values {
+            Some(values) => self.describe_prepared_write(&text, &found, values, bound.as_deref()).await?,
+            None => None,
+        };
+        let reply = match self.reply_if_done_before(expected.as_ref()).await? {
+            Some(reply) => reply,
+            None => {
+                self.journal_commit_intent(expected.as_ref(), &found).await;
+                let mut shape = Shape::of(&text, self.dialect);
+                // The server forgets the values that were sent ahead.
+                shape.may_run_again &= values.is_some();
+                if message.payload[0] == command::BULK_EXECUTE && shape.extent != Extent::Program {
+                    shape.extent = Extent::Unknown;
+                }
+                let (text, home) = (bound.as_deref().unwrap_or(&text), database.as_deref());
+                let sent = Sent { text, asked: &found, shape, home, is_utf8: is_exact, command: &message.payload };
+                let reply = self.run_row_change(sent, &mut number).await?;
+                self.note_write_outcome(expected, reply).await?
+            }
+        };
+        self.after_statement(reply.error.is_some()).await;
+        self.wire.send(&reply.renumbered_packets(&mut number)).await
+    }
+
+    /// A text that was prepared, where it changes definitions, and the tables concerned.
+    pub(super) fn as_change(&mut self, text: String) -> Option<(String, Vec<ObjectName>)> {
+        match classify(&text, self.dialect) {
+            Intent::Change(tables) => Some((text, tables)),
+            other => {
+                self.track_session_effects(&text, &other);
+                None
+            }
+        }
+    }
+}
