@@ -2,9 +2,9 @@
 
 use std::io;
 
-use super::response::{
-    AUTOCOMMIT, Form, IN_TRANSACTION, Kind, NO_BACKSLASH_ESCAPES, Response, ResponseState, length_encoded_int,
-};
+use mysql_common::io::{BufMutExt, ParseBuf};
+
+use super::response::{AUTOCOMMIT, Form, IN_TRANSACTION, Kind, NO_BACKSLASH_ESCAPES, Response, ResponseState, ok_head};
 use super::run_once::EarlyCommit;
 use super::transaction::Status;
 use crate::server_error;
@@ -282,10 +282,8 @@ impl Reply {
     /// An OK with a count of changed rows and an insert id.
     pub(crate) fn ok_with_counts(rows: u64, id: u64) -> Self {
         let mut payload = vec![0];
-        for number in [rows, id] {
-            payload.push(0xFE);
-            payload.extend_from_slice(&number.to_le_bytes());
-        }
+        payload.put_lenenc_int(rows);
+        payload.put_lenenc_int(id);
         let status_at = payload.len();
         payload.extend_from_slice(&[0, 0, 0, 0]);
         Self::of(&payload, Some(status_at), None)
@@ -337,9 +335,8 @@ impl Reply {
 
     /// The row count and the insert id of an OK. `None` for a result.
     pub(crate) fn counts(&self) -> Option<(u64, u64)> {
-        let rest = self.bytes.get(HEADER_BYTES..)?.strip_prefix(&[0])?;
-        let (rows, length) = length_encoded_int(rest)?;
-        Some((rows, length_encoded_int(rest.get(length..)?)?.0))
+        let ok = self.bytes.get(HEADER_BYTES..).filter(|payload| payload.starts_with(&[0]))?;
+        ok_head(ok).map(|(rows, id, _)| (rows, id))
     }
 
     /// The rows of its first result; none after an error.
@@ -347,16 +344,12 @@ impl Reply {
         if self.error.is_some() {
             return Vec::new();
         }
-        let mut rest = &self.bytes[..];
-        let mut payloads = Vec::new();
-        while let Some((length, _)) = read_head(rest) {
-            let Some((payload, more)) = rest.get(HEADER_BYTES..).and_then(|rest| rest.split_at_checked(length)) else {
-                break;
-            };
-            payloads.push(payload);
-            rest = more;
-        }
-        let Some((columns, _)) = payloads.first().and_then(|first| length_encoded_int(first)) else {
+        let mut rest = ParseBuf(&self.bytes);
+        let payloads = Vec::from_iter(std::iter::from_fn(|| {
+            let (length, _) = read_head(rest.checked_eat(HEADER_BYTES)?)?;
+            rest.checked_eat(length)
+        }));
+        let Some(columns) = payloads.first().and_then(|first| ParseBuf(first).checked_eat_lenenc_int()) else {
             return Vec::new();
         };
         let before = 1 + usize::try_from(columns).unwrap_or_default() + usize::from(!short);
@@ -365,21 +358,13 @@ impl Reply {
     }
 }
 
-fn values(mut row: &[u8]) -> Vec<Option<String>> {
-    let mut values = Vec::new();
-    while let Some(first) = row.first() {
-        if *first == 0xFB {
-            values.push(None);
-            row = &row[1..];
-            continue;
-        }
-        let Some((length, head)) = length_encoded_int(row) else { break };
-        let end = head + usize::try_from(length).unwrap_or_default();
-        let Some(value) = row.get(head..end) else { break };
-        values.push(Some(String::from_utf8_lossy(value).into_owned()));
-        row = &row[end..];
-    }
-    values
+fn values(row: &[u8]) -> Vec<Option<String>> {
+    const NULL: u8 = 0xFB;
+    let mut rest = ParseBuf(row);
+    Vec::from_iter(std::iter::from_fn(|| match *rest.0.first()? {
+        NULL => rest.checked_eat_u8().map(|_| None),
+        _ => rest.checked_eat_lenenc_str().map(|value| Some(String::from_utf8_lossy(value).into_owned())),
+    }))
 }
 
 #[cfg(test)]

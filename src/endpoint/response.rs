@@ -3,6 +3,8 @@
 //! The forms are those of the client/server protocol, "Server response packets": an OK, an error, a request for a local
 //! file, or columns and rows. What is tracked is how many packets are still to come.
 
+use mysql_common::io::ParseBuf;
+
 /// What the client and the server have agreed on, as far as it changes the form of answers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Form {
@@ -133,7 +135,7 @@ impl Response {
                 }
                 FILE => ResponseState::File,
                 _ => {
-                    let columns = length_encoded_int(payload).map_or(0, |(columns, _)| columns);
+                    let columns = ParseBuf(payload).checked_eat_lenenc_int().unwrap_or(0);
                     let between = u64::from(!self.form.short);
                     self.next = Expected::Count { left: columns + between, rows: true };
                     ResponseState::More
@@ -169,12 +171,9 @@ impl Response {
             Expected::Fields if first == END && length < 9 => ResponseState::End,
             Expected::Rows | Expected::Fields => ResponseState::More,
             Expected::Prepared => {
-                let short = |at: usize| {
-                    payload.get(at..at + 2).and_then(|two| two.try_into().ok()).map_or(0, u16::from_le_bytes)
-                };
-                let (columns, parameters) = (u64::from(short(5)), u64::from(short(7)));
+                let (_, columns, parameters) = prepared_head(payload).unwrap_or_default();
                 let between = u64::from(!self.form.short);
-                let group = |count: u64| if count > 0 { count + between } else { 0 };
+                let group = |count: u16| if count > 0 { u64::from(count) + between } else { 0 };
                 match group(columns) + group(parameters) {
                     0 => ResponseState::End,
                     left => {
@@ -195,14 +194,8 @@ impl Response {
         ResponseState::End
     }
 
-    /// Affected rows and the last number come before the status.
     fn ok(&mut self, payload: &[u8]) {
-        let place = || {
-            let (_, rows) = length_encoded_int(payload.get(1..)?)?;
-            let (_, last) = length_encoded_int(payload.get(1 + rows..)?)?;
-            Some(1 + rows + last)
-        };
-        self.note_status(payload, place());
+        self.note_status(payload, ok_head(payload).map(|(_, _, status_at)| status_at));
     }
 
     /// The number of warnings comes before the status.
@@ -211,34 +204,31 @@ impl Response {
     }
 
     fn note_status(&mut self, payload: &[u8], at: Option<usize>) {
-        let word = at.and_then(|at| payload.get(at..at + 2)?.try_into().ok());
-        if let Some(word) = word {
-            (self.status, self.status_at) = (Some(u16::from_le_bytes(word)), at);
+        if let Some(word) = at.and_then(|at| ParseBuf(payload.get(at..)?).checked_eat_u16_le()) {
+            (self.status, self.status_at) = (Some(word), at);
         }
     }
+}
+
+/// The row count and the insert id of an OK, and the offset of the status after them.
+pub(super) fn ok_head(ok: &[u8]) -> Option<(u64, u64, usize)> {
+    let mut rest = ParseBuf(ok.get(1..)?);
+    Some((rest.checked_eat_lenenc_int()?, rest.checked_eat_lenenc_int()?, ok.len() - rest.len()))
+}
+
+/// The number of a statement that was prepared, and how many columns and parameters it has.
+pub(super) fn prepared_head(ok: &[u8]) -> Option<(u32, u16, u16)> {
+    let mut rest = ParseBuf(ok.strip_prefix(&[OK])?);
+    Some((rest.checked_eat_u32_le()?, rest.checked_eat_u16_le()?, rest.checked_eat_u16_le()?))
 }
 
 /// The rows that the statement of an OK has changed. Its count also has those that an UPDATE has only found, if the client wants
 /// that, and a replaced row twice; its text says better.
 fn changed_rows(ok: &[u8]) -> Option<u64> {
-    let (affected, _) = length_encoded_int(ok.get(1..)?)?;
+    let (affected, ..) = ok_head(ok)?;
     let text = String::from_utf8_lossy(ok);
     let after = |label: &str| text.split_once(label)?.1.split_once(' ')?.0.parse().ok();
     Some(after("Changed: ").or_else(|| after("Records: ")).map_or(affected, |rows: u64| rows.min(affected)))
-}
-
-/// A number whose first byte says how long it is, and that length.
-pub(super) fn length_encoded_int(bytes: &[u8]) -> Option<(u64, usize)> {
-    let more = match bytes.first()? {
-        small @ 0..=0xFA => return Some((u64::from(*small), 1)),
-        0xFC => 2,
-        0xFD => 3,
-        0xFE => 8,
-        _ => return None,
-    };
-    let mut wide = [0; 8];
-    wide[..more].copy_from_slice(bytes.get(1..=more)?);
-    Some((u64::from_le_bytes(wide), 1 + more))
 }
 
 #[cfg(test)]

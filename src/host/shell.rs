@@ -7,12 +7,12 @@ use super::template::{Template, TemplateError, Values};
 pub(crate) struct Shell(Vec<Template>);
 
 impl Shell {
-    /// Reads the words of the command line; quotes hold words together.
+    /// Reads the words of the command line as a POSIX shell does, but expands nothing.
     ///
     /// # Errors
     /// When there is no command in it, when a quote does not end, or when a placeholder is unknown.
     pub(crate) fn parse(text: &str) -> Result<Self, TemplateError> {
-        let words = words(text).filter(|words| !words.is_empty());
+        let words = shell_words::split(text).ok().filter(|words| !words.is_empty());
         let words = words.ok_or_else(|| TemplateError::NoCommand(text.to_owned()))?;
         Ok(Self(words.iter().map(|word| Template::parse(word)).collect::<Result<_, _>>()?))
     }
@@ -21,31 +21,6 @@ impl Shell {
     pub(super) fn arguments(&self, values: Values) -> Vec<String> {
         self.0.iter().map(|word| word.verbatim(values)).collect()
     }
-}
-
-fn words(text: &str) -> Option<Vec<String>> {
-    let mut words = Vec::new();
-    let mut word: Option<String> = None;
-    let mut quote: Option<char> = None;
-    let mut chars = text.chars();
-    while let Some(c) = chars.next() {
-        match (quote, c) {
-            (Some(open), c) if c == open => quote = None,
-            (Some('"') | None, '\\') => word.get_or_insert_default().push(chars.next()?),
-            (Some(_), c) => word.get_or_insert_default().push(c),
-            (None, '\'' | '"') => {
-                word.get_or_insert_default();
-                quote = Some(c);
-            }
-            (None, c) if c.is_whitespace() => words.extend(word.take()),
-            (None, c) => word.get_or_insert_default().push(c),
-        }
-    }
-    if quote.is_some() {
-        return None;
-    }
-    words.extend(word);
-    Some(words)
 }
 
 #[cfg(test)]
@@ -60,10 +35,12 @@ mod tests {
             ("ssh  {host}", &["ssh", "db 1"]),
             (r#"ssh -o "ProxyJump bastion" root@{host}"#, &["ssh", "-o", "ProxyJump bastion", "root@db 1"]),
             (r"a\ b ''", &["a b", ""]),
+            (r"ssh a#b '#c' \#d # a comment", &["ssh", "a#b", "#c", "#d"]),
+            (r#"ssh 'a\b' "a\b" "a\\b\"" a\\b"#, &["ssh", r"a\b", r"a\b", r#"a\b""#, r"a\b"]),
         ] {
             assert_eq!(Shell::parse(text).unwrap().arguments(values), expected, "{text}");
         }
-        for text in ["", "  ", "ssh 'x", "ssh \"x"] {
+        for text in ["", "  ", "ssh 'x", "ssh \"x", "# ssh"] {
             assert_eq!(Shell::parse(text), Err(TemplateError::NoCommand(text.into())), "{text}");
         }
     }

@@ -6,6 +6,8 @@ mod tls;
 
 use std::io;
 
+use mysql_common::io::ParseBuf;
+use mysql_common::proto::codec::packet_to_chunks;
 use nix::sys::socket::{setsockopt, sockopt};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, copy, join, split};
 use tokio::net::{TcpStream, UnixStream};
@@ -64,31 +66,16 @@ impl Message {
 }
 
 /// A payload as packets that count from `number` on.
-pub(crate) fn packets(number: u8, payload: &[u8]) -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(payload.len() + HEADER_BYTES);
-    let mut number = number;
-    let mut rest = payload;
-    loop {
-        let (part, more) = rest.split_at(rest.len().min(MAX_PAYLOAD_BYTES));
-        bytes.extend_from_slice(&head(part.len(), number));
-        bytes.extend_from_slice(part);
-        if part.len() < MAX_PAYLOAD_BYTES {
-            return bytes;
-        }
-        number = number.wrapping_add(1);
-        rest = more;
-    }
-}
-
-fn head(length: usize, number: u8) -> [u8; HEADER_BYTES] {
-    let [one, two, three, ..] = length.to_le_bytes();
-    [one, two, three, number]
+pub(crate) fn packets(number: u8, mut payload: &[u8]) -> Vec<u8> {
+    let mut bytes = Default::default();
+    packet_to_chunks(number, &mut payload, &mut bytes);
+    bytes.into()
 }
 
 /// The length and the number in a packet's head, once it is there.
 pub(crate) fn read_head(bytes: &[u8]) -> Option<(usize, u8)> {
-    let [one, two, three, number] = *bytes.first_chunk()?;
-    Some((usize::from(one) | usize::from(two) << 8 | usize::from(three) << 16, number))
+    let mut head = ParseBuf(bytes);
+    Some((head.checked_eat_u24_le()? as usize, head.checked_eat_u8()?))
 }
 
 impl Wire {

@@ -18,6 +18,8 @@ use std::collections::BTreeMap;
 use std::fmt::{self, Write};
 use std::time::Duration;
 
+use percent_encoding::percent_decode_str;
+
 use jiff::Timestamp;
 
 use super::safe_conversions::may_be_misprinted;
@@ -105,7 +107,8 @@ impl Label {
         let (until, rest) = comment.strip_prefix(KEPT_COMMENT_PREFIX)?.split_once(". ")?;
         let (_, words) = rest.split_once(": ")?;
         let all = |key: &str| -> Vec<String> {
-            words.split(' ').filter_map(|word| word.strip_prefix(key)?.strip_prefix('=')).map(percent_decode).collect()
+            let values = words.split(' ').filter_map(|word| word.strip_prefix(key)?.strip_prefix('='));
+            values.map(|value| percent_decode_str(value).decode_utf8_lossy().into_owned()).collect()
         };
         let one = |key: &str| all(key).into_iter().next();
         Some(Self {
@@ -121,7 +124,8 @@ impl Label {
     }
 }
 
-/// Without spaces, quotes, backslashes and control characters.
+/// Without spaces, quotes, backslashes and control characters. `percent_encoding` would also encode all that is not ASCII, and a
+/// comment has little room.
 fn percent_encode(text: &str) -> String {
     let mut coded = String::with_capacity(text.len());
     for character in text.chars() {
@@ -132,25 +136,6 @@ fn percent_encode(text: &str) -> String {
         }
     }
     coded
-}
-
-fn percent_decode(text: &str) -> String {
-    let mut parts = text.split('%');
-    let mut decoded = parts.next().unwrap_or_default().to_owned();
-    for part in parts {
-        let code = part.get(..2).and_then(|digits| u8::from_str_radix(digits, 16).ok());
-        match code {
-            Some(code) => {
-                decoded.push(char::from(code));
-                decoded.push_str(&part[2..]);
-            }
-            None => {
-                decoded.push('%');
-                decoded.push_str(part);
-            }
-        }
-    }
-    decoded
 }
 
 /// A column or a table that was dropped and is kept.
@@ -518,6 +503,7 @@ mod tests {
         };
         let comment = label.to_string();
         assert!(!comment.contains(['\'', '"', '\\', '\n']), "{comment}");
+        assert!(comment.contains(" name=a%20b%25%27%22%5cé "), "the stored form has changed: {comment}");
         assert_eq!(Label::read(&comment), Some(label));
         assert_eq!(Label::read("Dropped, kept until tomorrow. "), None);
     }

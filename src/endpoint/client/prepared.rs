@@ -9,7 +9,7 @@ use super::{Client, command};
 use crate::ddl::ast::ObjectName;
 use crate::endpoint::bound_values::text_with_values;
 use crate::endpoint::classify::{Intent, PreparedText, classify};
-use crate::endpoint::response::Kind;
+use crate::endpoint::response::{Kind, prepared_head};
 use crate::endpoint::shape::{Extent, Shape};
 use crate::wire::{HEADER_BYTES, Message, error};
 use crate::{server_error, sql};
@@ -22,22 +22,14 @@ impl Client {
             return self.wire.send(&error(1, server_error::SYNTAX_ERROR, "42000", ONE_NODE_COMMENT_REFUSAL)).await;
         }
         let reply = self.backend.lock().await.forward(&message.payload, Kind::Prepared).await?;
-        if reply.error.is_none()
-            && let Some(number) =
-                reply.bytes.get(HEADER_BYTES + 1..HEADER_BYTES + 5).and_then(|four| four.try_into().ok())
-        {
+        if let Some((number, _, parameters)) = reply.bytes.get(HEADER_BYTES..).and_then(prepared_head) {
             let text = String::from_utf8_lossy(&message.payload[1..]).into_owned();
             let database = match classify(&text, self.dialect) {
                 Intent::Change(_) => self.value("DATABASE()").await?,
                 Intent::Bulk(_) | Intent::Rows => Some(self.database().await?),
                 _ => None,
             };
-            // After the number of the statement, those of its columns and its parameters.
-            let parameters = reply
-                .bytes
-                .get(HEADER_BYTES + 7..HEADER_BYTES + 9)
-                .map_or(0, |two| u16::from_le_bytes([two[0], two[1]]));
-            self.prepared.keep(u32::from_le_bytes(number), parameters.into(), PreparedText { text, database });
+            self.prepared.keep(number, parameters.into(), PreparedText { text, database });
         } else {
             self.prepared.forget_last();
         }
