@@ -18,13 +18,14 @@
 //!
 //! `fixtures/releases` has a recording of each earlier format.
 
+pub(crate) mod migrate_entries;
 mod plan;
 mod saved_plan;
 pub(crate) mod triggers;
 
 use serde_json::{Value, json};
 
-pub(crate) use plan::migrate_run;
+pub(crate) use plan::{migrate_run, optional_plan};
 pub(crate) use saved_plan::{Difference, REPLANNED, SavedPlan};
 
 use crate::plan::FORMAT;

@@ -96,7 +96,7 @@ impl Queried {
 
     /// Whether the tool may learn from this write, at its next start, how far it has come.
     fn is_progress_note(&self, write: &Write) -> bool {
-        // Format 2 recorded neither tables nor a digest.
+        // A write of which nothing is known, such as a CALL that was not recorded, may go to any table.
         let is_unknown = write.tables.is_empty() && write.digest.is_none() && !self.tables.is_empty();
         is_unknown || write.tables.iter().any(|table| self.has(write, table))
     }

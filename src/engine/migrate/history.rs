@@ -11,6 +11,7 @@ use crate::config::Settings;
 use crate::endpoint::run_once::{Doubt, EarlyCommit, Memory};
 use crate::failure::Failure;
 use crate::plan::Plan;
+use crate::stored::migrate_entries::{self, Attempt};
 
 /// The most earlier runs of `migrate` that are read from the journal. Those that have changed nothing do not count.
 const MAX_EARLIER_RUNS: u32 = 1_000;
@@ -135,39 +136,26 @@ impl Unfinished {
     async fn read(journal: &mut Journal, own: &CommandLine, own_run: &str) -> Result<Self, Failure> {
         let mut found = Self::default();
         let (mut closed, mut forgotten) = (BTreeSet::<Key>::new(), BTreeSet::<String>::new());
-        // Like `closed`, for runs in journal formats 2 and 3, which identify a command only by its program name.
-        let mut closed_titles = BTreeSet::<Key>::new();
-        // `heirs`: the later command that took over a command's progress. `ended`: commands closed everywhere (journal format 2).
-        let (mut heirs, mut ended) = (BTreeMap::<Key, String>::new(), BTreeSet::<String>::new());
-        for run in journal.recent_migrate_runs(MAX_EARLIER_RUNS).await?.iter().filter(|run| run.id != own_run) {
-            let summary: Summary = serde_json::from_value(run.summary.clone()).unwrap_or_default();
-            let header: Header = serde_json::from_value(run.plan.clone()).unwrap_or_default();
-            let by_title = || if run.title == own.title { own.digest.clone() } else { run.title.clone() };
-            let command = header.command.clone().unwrap_or_else(by_title);
+        // The later command that took over a command's progress.
+        let mut heirs = BTreeMap::<Key, String>::new();
+        let runs = journal.recent_migrate_runs(MAX_EARLIER_RUNS).await?;
+        let attempts = runs.iter().map(|run| Attempt { title: &run.title, header: &run.plan, summary: &run.summary });
+        let headers = migrate_entries::headers(&Vec::from_iter(attempts), (&own.title, &own.digest));
+        for (run, header) in runs.iter().zip(headers).filter(|(run, _)| run.id != own_run) {
+            let Some(Ok(Header { command })) = header.map(serde_json::from_value) else { continue };
+            let summary: Summary = serde_json::from_value(migrate_entries::summary(&run.summary)).unwrap_or_default();
             let key = |heirs: &BTreeMap<Key, String>, database: &String| {
                 let key = (database.clone(), command.clone());
                 heirs.get(&key).map_or(key, |heir| (database.clone(), heir.clone()))
             };
             let has_succeeded = summary.exit_code == Some(0);
-            if has_succeeded && summary.databases.is_none() {
-                ended.insert(command.clone());
-            }
-            if ended.contains(&command) {
-                continue;
-            }
-            let progressed = summary.progressed.as_ref().or(summary.databases.as_ref()).into_iter().flatten();
-            for database in progressed.filter(|_| has_succeeded) {
+            for database in summary.progressed.iter().filter(|_| has_succeeded) {
                 let key = key(&heirs, database);
                 if !(summary.goes_on && found.open.contains_key(&key)) {
                     closed.insert(key);
-                    closed_titles.insert((database.clone(), run.title.clone()));
                 }
             }
-            let is_over = |database: &String| {
-                let by_title =
-                    header.command.is_none() && closed_titles.contains(&(database.clone(), run.title.clone()));
-                by_title || forgotten.contains(database) || closed.contains(&key(&heirs, database))
-            };
+            let is_over = |database: &String| forgotten.contains(database) || closed.contains(&key(&heirs, database));
             let shows_nothing = summary.databases.as_ref().is_some_and(|databases| databases.iter().all(is_over));
             if shows_nothing && !summary.changes_memory {
                 continue;
@@ -185,7 +173,6 @@ impl Unfinished {
                     let (_, heir) = key(&heirs, database);
                     heirs.insert((database.clone(), earlier.clone()), heir);
                 }
-                ended.extend(entry.anew.then(|| command.clone()));
             }
             found.starts.push(start);
         }

@@ -296,7 +296,7 @@ impl<'a> Migration<'a> {
     ) -> Result<(), Failure> {
         let Self { connector, settings, .. } = *self;
         let CommandLine { ref title, digest } = self.identity();
-        let header = json!(Header { command: Some(digest) });
+        let header = json!(Header { command: digest });
         let mut wait = Wait::new("the lease", wait, signals::Stop::BY_DROP).announced();
         let mut reported = false;
         let writer = loop {
@@ -581,7 +581,7 @@ impl<'a> Migration<'a> {
         });
         let mut summary = Summary {
             text: ended.stranded.as_ref().map(|failure| failure.message.clone()).unwrap_or_default(),
-            progressed: Some(progressed),
+            progressed,
             goes_on: is_service && endpoint.sessions().contains(&command.last_change.0.into()),
             ..Summary::default()
         };
@@ -669,7 +669,7 @@ impl<'a> Migration<'a> {
                 command.noted.insert(write.database.clone(), command.plans.len());
             }
         }
-        self.record(Entry { writes: Some(writes), is_behind, ..Entry::default() }).await;
+        self.record(Entry { writes, is_behind, ..Entry::default() }).await;
     }
 
     /// Appends an entry to this run's journal. Returns false if no lease is held or the write fails.

@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use super::sources::Ledger;
 use super::still_applied::Left;
@@ -16,6 +17,7 @@ use crate::failure::Failure;
 use crate::plan::Plan;
 use crate::run::{RunState, Tally};
 use crate::sql::tokens;
+use crate::stored::migrate_entries;
 
 /// Exit codes from this value up mean that a signal ended the command.
 const FIRST_SIGNAL_EXIT_CODE: i32 = 128;
@@ -24,8 +26,8 @@ const FIRST_SIGNAL_EXIT_CODE: i32 = 128;
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Header {
-    /// A digest of the tool's command line. Journal formats 2 and 3 lack it, and identify a command by its program name.
-    pub(super) command: Option<String>,
+    /// A digest of the tool's command line.
+    pub(super) command: String,
 }
 
 /// A journal entry of a `migrate` run: what the tool has sent, a refusal, or a correction to the progress of earlier attempts.
@@ -34,8 +36,8 @@ pub(super) struct Header {
 pub(super) struct Entry {
     /// How many plans this attempt had completed by then. It orders the entry among the schema changes.
     pub(super) done: usize,
-    /// The writes that the tool has committed. Journal format 2 has no list: there, every entry means that the tool wrote something.
-    pub(super) writes: Option<Vec<Write>>,
+    /// The writes that the tool has committed.
+    pub(super) writes: Vec<Write>,
     /// The writes that the tool is about to commit. If the process is killed before the next entry, their outcome is in doubt.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) commits: Vec<Write>,
@@ -72,12 +74,13 @@ pub(super) struct Entry {
     /// The other command lines whose progress this attempt has taken over, as (database, digest of the command line).
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) adopted: Vec<(String, String)>,
-    /// Only in journal format 2: the schema changes of earlier attempts were found undone, so none is skipped, in any database.
-    #[serde(skip_serializing)]
-    pub(super) anew: bool,
-    /// Only its presence matters: every entry in journal format 2 has this field, and no later one has.
-    #[serde(skip_serializing)]
-    pub(super) owed: Option<usize>,
+}
+
+impl Entry {
+    /// Reads an entry of an attempt that has completed these plans.
+    pub(super) fn read(body: Value, plans: &[Plan]) -> Option<Self> {
+        serde_json::from_value(migrate_entries::entry(body, &plans.iter().map(default_database).collect())).ok()
+    }
 }
 
 /// How a run of `migrate` has ended, as stored in the journal.
@@ -87,10 +90,10 @@ pub(super) struct Summary {
     /// `None` if the process was killed.
     pub(super) exit_code: Option<i32>,
     pub(super) text: String,
-    /// The default databases in which this attempt changed something. `None` if it was killed, and in journal format 2.
+    /// The default databases in which this attempt changed something. `None` if it was killed.
     pub(super) databases: Option<BTreeSet<String>>,
     /// The databases in which the tool has sent more than its bookkeeping. Only there does exit code 0 mean a finished migration.
-    pub(super) progressed: Option<BTreeSet<String>>,
+    pub(super) progressed: BTreeSet<String>,
     /// An entry has `cleaned` or `adopted`. That affects earlier attempts, so the entries must be read even if this run succeeded.
     pub(super) changes_memory: bool,
     /// Service mode has released the lease while the client was still connected, so the migration may continue in the next run.
@@ -125,8 +128,7 @@ impl Start {
         let until = times.max().unwrap_or(&run.started).clone();
         let done = inner.into_iter().filter(|inner| inner.state == RunState::Done);
         let mut plans: Vec<Plan> = done.filter_map(|run| Plan::deserialize(&run.plan).ok()).collect();
-        let mut entries: Vec<Entry> =
-            entries.into_iter().filter_map(|(_, body)| serde_json::from_value(body).ok()).collect();
+        let mut entries: Vec<Entry> = entries.into_iter().filter_map(|(_, body)| Entry::read(body, &plans)).collect();
         // The ledger's entries say nothing on the statement before them, so they go to the front.
         entries.sort_by_key(|entry| entry.sources.is_none());
         entries.iter_mut().filter(|entry| entry.sources.is_some()).for_each(|entry| entry.done = 0);
@@ -148,7 +150,7 @@ impl Start {
     }
 
     pub(super) fn writes(&self) -> impl Iterator<Item = &Write> {
-        self.entries.iter().flat_map(|entry| entry.writes.iter().flatten().chain(&entry.commits))
+        self.entries.iter().flat_map(|entry| entry.writes.iter().chain(&entry.commits))
     }
 
     pub(super) fn early_commits(&self) -> impl Iterator<Item = &EarlyCommit> {
@@ -158,7 +160,7 @@ impl Start {
     /// The ledger of sources that this attempt has left, if it has one.
     pub(super) fn ledger(&self) -> Option<Ledger> {
         let of_plan = |plan: &Plan| Some(digest(plan.sent.as_ref()?, plan.dialect(), &[]));
-        let written = self.entries.iter().flat_map(|entry| entry.writes.iter().flatten());
+        let written = self.entries.iter().flat_map(|entry| &entry.writes);
         let written = written.filter(|write| write.doubt.is_none()).filter_map(|write| write.digest.clone());
         let completed = self.confirmed_plans().iter().filter_map(of_plan).chain(written).collect();
         Ledger::inherited(self.entries.iter().flat_map(|entry| &entry.sources), &completed)
@@ -200,11 +202,10 @@ impl Start {
             if entry.changed.iter().any(|name| name == database) {
                 cast_doubt(&mut memory.completed[..own_from], Doubt::SchemaChanged);
             }
-            let of_format_2 = entry.owed.map(|_| Write { database: database.to_owned(), ..Write::default() });
             let is_unconfirmed = at + 1 == self.entries.len() && entry.done == self.plans.len() && self.was_killed();
             let unconfirmed = entry.commits.iter().filter(|_| is_unconfirmed);
             let unconfirmed = unconfirmed.map(|write| Write { doubt: Some(Doubt::Unconfirmed), ..write.clone() });
-            let writes = entry.writes.iter().flatten().cloned().chain(of_format_2).chain(unconfirmed);
+            let writes = entry.writes.iter().cloned().chain(unconfirmed);
             for write in writes.filter(|write| write.database == database) {
                 let is_after_stop = stop.is_some_and(|stop| at > stop);
                 if is_after_stop {

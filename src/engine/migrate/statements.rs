@@ -15,7 +15,7 @@ pub(crate) enum Journalled {
 
 pub(crate) async fn statements_of(journal: &mut Journal, command: &str) -> Result<Vec<Journalled>, ClusterError> {
     let entries = journal.entries(command).await?.into_iter();
-    let mut entries = entries.filter_map(|(_, body)| serde_json::from_value::<Entry>(body).ok()).peekable();
+    let mut entries = entries.filter_map(|(_, body)| Entry::read(body, &[])).peekable();
     let mut runs = journal.inner_runs(command).await?.into_iter();
     let (mut all, mut completed) = (Vec::new(), 0);
     while let Some(entry) = entries.next() {
