@@ -4,9 +4,11 @@ use std::io;
 
 use mysql_common::io::{BufMutExt, ParseBuf};
 
+use super::refused::Refusal;
 use super::response::{AUTOCOMMIT, Form, IN_TRANSACTION, Kind, NO_BACKSLASH_ESCAPES, Response, ResponseState, ok_head};
 use super::run_once::EarlyCommit;
 use super::transaction::Status;
+use crate::failure::Failure;
 use crate::server_error;
 use crate::wire::{Agreed, HEADER_BYTES, MAX_PAYLOAD_BYTES, Wire, packets, read_head};
 
@@ -53,6 +55,8 @@ pub struct Reply {
     pub(super) status_at: Option<usize>,
     /// The error that the reply ends with.
     pub error: Option<ServerError>,
+    /// Set if the server would not have given that error to the plain client.
+    pub(crate) refusal: Option<Box<Refusal>>,
     /// The statement was a run of its own, so the endpoint need not record it.
     pub(super) has_run_record: bool,
     /// The statement has committed its rows, although the client's transaction goes on.
@@ -294,6 +298,17 @@ impl Reply {
         let bytes = crate::wire::error(1, code, state, message);
         let error = ServerError { code, state: state.to_owned(), message: message.to_owned() };
         Self { bytes, error: Some(error), ..Self::default() }
+    }
+
+    /// An error of the endpoint's own.
+    pub(super) fn own_error(code: u16, state: &str, failure: Failure) -> Self {
+        let next = failure.next.as_ref().map(|next| format!(" Next: {next}")).unwrap_or_default();
+        Self::refusal(code, state, &format!("{}{next}", failure.message)).marked_own(failure, None)
+    }
+
+    /// This error, as one that the server would not have given the plain client.
+    pub(crate) fn marked_own(self, failure: Failure, apply_command: Option<String>) -> Self {
+        Self { refusal: Some(Box::new(Refusal { failure, apply_command })), ..self }
     }
 
     /// Says more of the session, at the reply's end.

@@ -10,7 +10,7 @@ use mysql_common::value::{BinValue, Value, ValueDeserializer};
 use crate::sql::{self, Dialect, Token, TokenKind};
 
 /// The command, the statement's number, a flag and a count come before the values.
-const HEAD_BYTES: usize = 10;
+pub(super) const HEAD_BYTES: usize = 10;
 const EXECUTE: u8 = 0x17;
 const UNSIGNED: u8 = 0x80;
 

@@ -196,7 +196,7 @@ pub(super) fn without_socket(text: &str, dialect: Dialect) -> Option<String> {
 }
 
 /// A text that was prepared, and the default database then.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct PreparedText {
     pub(super) text: String,
     pub(super) database: Option<String>,

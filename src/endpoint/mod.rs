@@ -10,6 +10,7 @@ mod classify;
 mod client;
 mod dry_run;
 mod parsed;
+mod refused;
 mod response;
 mod retry;
 pub(crate) mod run_once;
@@ -31,6 +32,8 @@ use tokio::time::{Instant, sleep};
 
 pub(crate) use backend::{BackendConnection, Reply, ServerError, Texts};
 pub(crate) use dry_run::{Throwaway, Trial, TriedWrite};
+pub(crate) use refused::Refused;
+use refused::RefusedStatements;
 pub(crate) use run_once::Write;
 use run_once::{Answer, Doubt, EarlyCommit, MemoryIndex, RunOnce};
 use sizes::Sizes;
@@ -235,6 +238,7 @@ struct EndpointState {
     unreplicated: Unreplicated,
     run_once: Arc<Mutex<RunOnce>>,
     seen: Arc<Mutex<Seen>>,
+    refused: Arc<Mutex<RefusedStatements>>,
     throwaway: Option<Throwaway>,
     policy: Arc<Policy>,
     sizes: Arc<Mutex<Sizes>>,
@@ -361,6 +365,7 @@ impl Endpoint {
             unreplicated: Arc::default(),
             run_once: Arc::default(),
             seen: Arc::default(),
+            refused: Arc::default(),
             throwaway,
             policy: Arc::new(settings.policy.clone()),
             sizes: Arc::default(),
@@ -396,6 +401,11 @@ impl Endpoint {
     /// What the clients have done so far.
     pub fn seen(&self) -> Seen {
         locked(&self.shared.seen).clone()
+    }
+
+    /// The statements that got an error from `migrate` itself, and have not run since.
+    pub(crate) fn refused(&self) -> Vec<Refused> {
+        locked(&self.shared.refused).0.clone()
     }
 
     /// Adds names of tables whose rows would stay on one node.

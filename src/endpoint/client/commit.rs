@@ -134,9 +134,12 @@ impl Client {
             self.ask_engine(|answer| Weighing::Stall(stall, answer)).await;
             return Ok(None);
         }
+        // A transaction is known by its main table, as in the question.
+        let name = format!("COMMIT of the rows of {}", stall.tables.first().map_or("a transaction", String::as_str));
         let (answer, answered) = oneshot::channel();
         let _ = self.shared.requests.send(Request::Weigh(Weighing::Stall(stall, answer)));
         let verdict = self.wait_for_engine(answered, number).await?;
+        self.note_verdict(name.clone(), name, &verdict);
         if verdict.error.is_none() {
             return Ok(None);
         }

@@ -11,6 +11,7 @@ use super::session_bound::Freed;
 use super::{Client, KEEP_ALIVE_INTERVAL};
 use crate::endpoint::transaction::End;
 use crate::endpoint::{Change, Reply, Request, locked};
+use crate::failure::Failure;
 use crate::server_error;
 use crate::sql::quote_name;
 use crate::wire::packets;
@@ -102,7 +103,11 @@ impl Client {
         number: &mut u8,
     ) -> io::Result<Reply> {
         let closing = || {
-            Reply::refusal(server_error::SERVER_SHUTDOWN, "08S01", "The endpoint is closing. Run the command again.")
+            Reply::own_error(
+                server_error::SERVER_SHUTDOWN,
+                "08S01",
+                Failure::refused("The endpoint is closing. Run the command again."),
+            )
         };
         let (mut next, mut is_there) = (Instant::now() + KEEP_ALIVE_INTERVAL, true);
         loop {
@@ -120,7 +125,8 @@ impl Client {
                 () = sleep_until(next) => {
                     next = Instant::now() + KEEP_ALIVE_INTERVAL;
                     if self.hears_progress && is_there {
-                        self.wire.send(&progress_packet(*number)).await?;
+                        // The outcome must be noted also if the client has gone.
+                        is_there = self.wire.send(&progress_packet(*number)).await.is_ok();
                         *number = number.wrapping_add(1);
                     }
                     // The session may be the one that runs the change.

@@ -4,7 +4,7 @@ use std::io;
 
 use tokio::time::Instant;
 
-use super::refusals::{LOAD_DATA_NOT_ALONE, ONE_NODE_COMMENT_REFUSAL, not_utf8_refusal};
+use super::refusals::{LOAD_DATA_NOT_ALONE, not_utf8_refusal, shown, unsupported};
 use super::row_change::Sent;
 use super::{Client, command};
 use crate::dml::{SessionUse, with_row_count};
@@ -13,19 +13,16 @@ use crate::endpoint::classify::{Intent, PreparedText, classify, may_hold_ddl, wi
 use crate::endpoint::response::{Kind, MORE_RESULTS};
 use crate::endpoint::shape::Shape;
 use crate::endpoint::transaction::Handling;
-use crate::wire::{Message, error};
-use crate::{server_error, sql};
+use crate::sql;
+use crate::wire::Message;
 
 impl Client {
     /// One or several statements in one command.
     pub(super) async fn query(&mut self, message: &Message) -> io::Result<()> {
         let bytes = &message.payload[1..];
         let text = readable(bytes);
-        if sql::has_one_node_comment(&text) {
-            return self
-                .wire
-                .send(&error(message.next_number(), server_error::SYNTAX_ERROR, "42000", ONE_NODE_COMMENT_REFUSAL))
-                .await;
+        if let Some(refusal) = self.refuse_one_node_comment(&text) {
+            return self.wire.send(&refusal.renumbered_packets(&mut message.next_number())).await;
         }
         let several = self.backend.lock().await.agreed.several;
         let script = sql::split(&text, &self.dialect);
@@ -80,27 +77,41 @@ impl Client {
                 self.announce_query(part.text, asked).await;
                 self.track_session_effects(part.text, asked);
             }
-            return self.relay_statement(message).await;
+            self.relay_statement(message).await?;
+            // Only a request with a file passes with its row changes.
+            if has_file && !self.backend.lock().await.has_failed {
+                for (part, _) in &parts {
+                    self.note_outcome(part.text, &[], &Reply::done()).await?;
+                }
+            }
+            return Ok(());
         }
+        let mut number = message.next_number();
         if has_file {
-            return self
-                .wire
-                .send(&error(message.next_number(), server_error::NOT_SUPPORTED_YET, "42000", LOAD_DATA_NOT_ALONE))
-                .await;
+            let refusal = unsupported(LOAD_DATA_NOT_ALONE);
+            for (part, _) in &parts {
+                self.note_outcome(part.text, &[], &refusal).await?;
+            }
+            return self.wire.send(&refusal.renumbered_packets(&mut number)).await;
         }
         let count = parts.len();
-        let mut number = message.next_number();
-        for (at, (part, asked)) in parts.into_iter().enumerate() {
-            let expected =
-                self.describe_write(part.text, &asked, if part.is_utf8() { &[] } else { part.bytes }).await?;
+        for (at, (part, asked)) in parts.iter().enumerate() {
+            let executed = self.executed_by(asked).await?;
+            let expected = self.describe_write(part.text, asked, if part.is_utf8() { &[] } else { part.bytes }).await?;
             let mut reply = match self.reply_if_done_before(expected.as_ref()).await? {
                 Some(reply) => reply,
                 None => {
-                    self.journal_commit_intent(expected.as_ref(), &asked).await;
-                    let reply = self.run(&part, asked, &mut number).await?;
+                    self.journal_commit_intent(expected.as_ref(), asked).await;
+                    let reply = self.run(part, asked.clone(), executed.clone(), &mut number).await?;
                     self.note_write_outcome(expected, reply).await?
                 }
             };
+            if let Some((refusal, (next, asked))) = reply.refusal.as_mut().zip(parts.get(at + 1)) {
+                let hint =
+                    format!("The rest of its request did not run either, from `{}` on.", shown(next.text, asked));
+                refusal.failure.hints.push(hint);
+            }
+            self.note_outcome(executed.as_ref().map_or(part.text, |it| &it.text), &[], &reply).await?;
             let goes_on = at + 1 < count && reply.error.is_none();
             if goes_on {
                 reply.add_status(MORE_RESULTS);
@@ -118,6 +129,7 @@ impl Client {
     async fn load_file(&mut self, message: &Message, text: &str, asked: &Intent) -> io::Result<()> {
         let expected = self.describe_write(text, asked, &[]).await?;
         if let Some(reply) = self.reply_if_done_before(expected.as_ref()).await? {
+            self.note_outcome(text, &[], &reply).await?;
             return self.wire.send(&reply.renumbered_packets(&mut message.next_number())).await;
         }
         self.journal_commit_intent(expected.as_ref(), asked).await;
@@ -133,13 +145,20 @@ impl Client {
                 None => self.count_rows(&change, began).await,
             }
             self.note_write_outcome(expected, Reply::done()).await?;
+            self.note_outcome(text, &[], &Reply::done()).await?;
         }
         self.after_statement(has_failed).await;
         Ok(())
     }
 
-    /// Runs one statement whose answer is read here.
-    async fn run(&mut self, part: &Part<'_>, asked: Intent, number: &mut u8) -> io::Result<Reply> {
+    /// Runs one statement whose answer is read here. `executed` is the prepared text, if it is an EXECUTE.
+    async fn run(
+        &mut self,
+        part: &Part<'_>,
+        asked: Intent,
+        executed: Option<PreparedText>,
+        number: &mut u8,
+    ) -> io::Result<Reply> {
         if let Some(refusal) = self.refuse_unreplicated_write(part.text, &asked).await? {
             return Ok(refusal);
         }
@@ -162,11 +181,6 @@ impl Client {
         {
             return Ok(refusal);
         }
-        let executed = match &asked {
-            Intent::Execute(name) => self.prepared.named(name),
-            Intent::ExecuteText(of) => self.value(of).await?.map(|text| PreparedText { text, database: None }),
-            _ => None,
-        };
         let (text, home) = executed.as_ref().map_or((part.text, None), |it| (&it.text, it.database.as_deref()));
         let runs = match executed.as_ref().map(|it| classify(&it.text, self.dialect)) {
             // The values of USING, and the settings of PREPARE, are those of this session only.

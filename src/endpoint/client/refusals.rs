@@ -1,4 +1,4 @@
-//! The statements that the endpoint refuses before they reach the node or a run.
+//! The statements that the endpoint refuses before they reach the node or a run, and the record of all refusals.
 
 use std::io;
 use std::sync::Arc;
@@ -8,17 +8,54 @@ use tokio::sync::oneshot;
 use super::Client;
 use crate::dml::Name;
 use crate::endpoint::backend::Reply;
-use crate::endpoint::classify::{Intent, may_hold_ddl};
-use crate::endpoint::{Change, Request, locked, parsed};
+use crate::endpoint::classify::{Intent, classify, may_hold_ddl};
+use crate::endpoint::{Change, Request, digest, locked, parsed};
+use crate::failure::Failure;
 use crate::plan::is_unreplicated;
+use crate::report::run::one_line;
 use crate::server_error;
-use crate::sql::{hex_text, quote_name};
+use crate::sql::{has_one_node_comment, hex_text, quote_name, without_secrets, without_strings};
 
 pub(super) const LOAD_DATA_NOT_ALONE: &str = "LOAD DATA LOCAL stands in one command with a schema change or a large change of rows. Nothing was run. Send it alone.";
-pub(super) const ONE_NODE_COMMENT_REFUSAL: &str =
-    "Only one node would run what stands in a comment /*!99997 .. */. Leave it out.";
 
 impl Client {
+    /// Notes what has become of a statement, so that the end of the command can name those that never ran. `values` are its
+    /// bound ones.
+    pub(super) async fn note_outcome(&mut self, text: &str, values: &[u8], reply: &Reply) -> io::Result<()> {
+        if reply.refusal.is_none() && (reply.error.is_some() || locked(&self.shared.refused).0.is_empty()) {
+            return Ok(());
+        }
+        let asked = classify(text, self.dialect);
+        // What commits a refused transaction is not that transaction, which `objection_to_commit` has noted.
+        if matches!(asked, Intent::Change(_)) || asked.may_change_rows() {
+            let digest = digest(text, self.dialect, &[self.database().await?.as_bytes(), &[0], values].concat());
+            self.note_verdict(digest, shown(text, &asked), reply);
+        }
+        Ok(())
+    }
+
+    /// Notes a refusal or a success under this digest.
+    pub(super) fn note_verdict(&self, digest: String, statement: String, reply: &Reply) {
+        let mut refused = locked(&self.shared.refused);
+        match &reply.refusal {
+            Some(refusal) => refused.note_refusal(digest, statement, (**refusal).clone()),
+            None if reply.error.is_none() => refused.note_success(&digest),
+            None => {}
+        }
+    }
+
+    /// The refusal of a whole command, if only one node would run a part of it.
+    pub(super) fn refuse_one_node_comment(&self, text: &str) -> Option<Reply> {
+        if !has_one_node_comment(text) {
+            return None;
+        }
+        let failure =
+            Failure::refused("Only one node would run what stands in a comment /*!99997 .. */. Leave it out.");
+        let reply = Reply::own_error(server_error::SYNTAX_ERROR, "42000", failure);
+        self.note_verdict(digest(text, self.dialect, &[]), shown(text, &Intent::Other), &reply);
+        Some(reply)
+    }
+
     /// The error for a procedure or a block whose DDL could hang the cluster.
     pub(super) async fn objection_to_ddl(&self, text: &str, asked: &Intent) -> Option<Reply> {
         // The planner could not read the tables that this session has locked.
@@ -66,21 +103,27 @@ impl Client {
                 && !self.is_temporary_table(database.as_deref(), &table).await?
             {
                 let text = format!(
-                    "The statement is refused: Galera does not replicate the rows of `{table}`, whose engine is {engine}. Next: \
-                     ALTER TABLE {} ENGINE=InnoDB",
-                    quote_name(&table)
+                    "The statement is refused: Galera does not replicate the rows of `{table}`, whose engine is {engine}."
                 );
-                return Ok(Some(Reply::refusal(server_error::NOT_SUPPORTED_YET, "42000", &text)));
+                let failure = Failure::refused(text).next(format!("ALTER TABLE {} ENGINE=InnoDB", quote_name(&table)));
+                return Ok(Some(Reply::own_error(server_error::NOT_SUPPORTED_YET, "42000", failure)));
             }
         }
         Ok(None)
     }
 }
 
+/// The beginning of a statement, without secrets. Any string among the values of a row may be one.
+pub(super) fn shown(text: &str, asked: &Intent) -> String {
+    one_line(&if matches!(asked, Intent::Change(_)) { without_secrets(text) } else { without_strings(text).into() })
+}
+
+pub(super) fn unsupported(why: &str) -> Reply {
+    Reply::own_error(server_error::NOT_SUPPORTED_YET, "42000", Failure::refused(why))
+}
+
 pub(super) fn not_utf8_refusal() -> Reply {
-    Reply::refusal(
-        server_error::INVALID_CHARACTER_STRING,
-        "HY000",
-        "This schema change contains bytes that are not UTF-8. Run SET NAMES utf8mb4 first, and send it in UTF-8.",
-    )
+    let why =
+        "This schema change contains bytes that are not UTF-8. Run SET NAMES utf8mb4 first, and send it in UTF-8.";
+    Reply::own_error(server_error::INVALID_CHARACTER_STRING, "HY000", Failure::refused(why))
 }

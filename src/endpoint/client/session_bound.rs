@@ -4,6 +4,7 @@
 use std::io;
 
 use super::Client;
+use super::refusals::unsupported;
 use crate::ddl::ast::{Body, CreateSource, Kind, ObjectName, Statement};
 use crate::ddl::parse;
 use crate::endpoint::Reply;
@@ -39,7 +40,7 @@ impl Client {
             return self.run_change(text, false, number).await;
         }
         if tree.kind != Kind::DropTable {
-            return Ok(Reply::refusal(server_error::NOT_SUPPORTED_YET, "42000", MIXES_TEMPORARY_TABLES));
+            return Ok(unsupported(MIXES_TEMPORARY_TABLES));
         }
         let rest = spliced(text, [(first.span().to(last.span()).range(), lasting.join(", "))]);
         let reply = self.run_change(&rest, false, number).await?;

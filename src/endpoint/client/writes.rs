@@ -150,11 +150,9 @@ impl Client {
 
     /// The row change or CALL that a statement is, or that it executes.
     async fn row_change_in(&mut self, text: &str, asked: &Intent) -> io::Result<Option<String>> {
-        let inner = match asked {
-            Intent::Rows | Intent::Bulk(_) | Intent::Call => Some(text.to_owned()),
-            Intent::Execute(name) => self.prepared.named(name).map(|prepared| prepared.text),
-            Intent::ExecuteText(of) => self.value(of).await?,
-            _ => None,
+        let inner = match asked.may_change_rows() {
+            true => Some(text.to_owned()),
+            false => self.executed_by(asked).await?.map(|prepared| prepared.text),
         };
         // `DO 0` is what conditional scripts execute in the place of a statement.
         let changes_rows = |inner: &String| {

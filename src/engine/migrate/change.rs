@@ -180,19 +180,25 @@ impl Migration<'_> {
             self.locks.check().await;
             let unfenced = self.locks.why_not_fenced(change.backend.lock().await.thread());
             let question = Question::of(&id, sql, &shown, self.settings, unfenced);
-            let mut question =
-                question.ok_or_else(|| refusal::refused_plan_error(&shown, sql, session.database.as_deref()))?;
+            let is_strict = session.is_strict().unwrap_or_else(|| planned.profile.is_strict());
+            let refused = || refusal::refused_plan_error(&shown, sql, session.database.as_deref(), is_strict);
+            let mut question = question.ok_or_else(refused)?;
             self.terms.add_conditions(&mut question, &care);
             if question.conditions.is_empty() {
                 break planned;
             }
             // Everything was already accepted and the statement is still refused, so do not ask again.
             if self.terms.accepts_all(&question) {
-                return Err(refusal::refused_plan_error(&shown, sql, session.database.as_deref()));
+                return Err(refused());
             }
             if !self.is_accepted(&question, sink, signals).await {
                 let retry = self.terms.next([&question], &endpoint.seen());
-                return Err(refusal::unanswered_error(&question, retry, sql, session.database.as_deref()));
+                let mut error = refusal::unanswered_error(&question, retry, sql, session.database.as_deref());
+                if change.needs_own_session.is_none() {
+                    error.apply_command =
+                        refusal::apply_command(&question, &session.script(&text), session.database.as_deref());
+                }
+                return Err(error);
             }
             // The cluster may have changed while the person thought, so the statement is planned anew.
             self.terms.accepted.extend(question.answers());
@@ -369,7 +375,9 @@ impl Migration<'_> {
                 Err(objection.unwrap_or_else(|| refusal::incomplete_run_error(ending, change.of_rows)))
             }
             answer if ending.outcome == Outcome::Done => Ok(answer.unwrap_or_else(Reply::done)),
-            Some(answer) if answer.error.is_some() && ending.outcome.is_final() => Ok(answer),
+            Some(answer) if answer.error.is_some() && ending.outcome.is_final() => {
+                Ok(refusal::answer_of_run(answer, ending, change.of_rows))
+            }
             _ => Err(refusal::incomplete_run_error(ending, change.of_rows)),
         }
     }

@@ -55,6 +55,7 @@ mod empty_tables;
 mod history;
 mod interrupted;
 mod locks;
+mod never_ran;
 mod primary_key;
 mod question;
 mod record;
@@ -104,7 +105,7 @@ use crate::cluster::journal::{ENCLOSING_RUN_FIELD, NewRun};
 use crate::cluster::{ClusterError, Connector};
 use crate::config::{Address, Node, Settings};
 use crate::endpoint::run_once::{Answer, EarlyCommit, Stop};
-use crate::endpoint::{Endpoint, Reply, Request, Write};
+use crate::endpoint::{Endpoint, Refused, Reply, Request, Write};
 use crate::engine::runtime::signals;
 use crate::engine::runtime::wait::Wait;
 use crate::event::Event;
@@ -162,6 +163,7 @@ struct Command {
     writer: JournalWriter,
     /// The run's status, for the notifications of its start and end.
     progress: RunProgress,
+    began: std::time::Instant,
     /// The plans that this command has completed.
     plans: Vec<Plan>,
     /// The plans that this command has begun but not completed.
@@ -200,10 +202,22 @@ pub struct Ended {
     pub unverified: Option<Failure>,
     /// Rows stay changed that the tool has not committed, so the command has failed whatever its exit code.
     pub stranded: Option<Failure>,
+    /// Statements were refused and have not run since, so the command has failed whatever its exit code.
+    pub never_ran: Option<Failure>,
     /// Other notes for the user, one sentence each.
     pub notes: Vec<String>,
     /// What the command has done. `None` for a service that held no lease.
     pub deploy: Option<Deploy>,
+}
+
+impl Ended {
+    /// The exit code, for a tool that has exited with `code`.
+    pub fn exit_code(&self, code: i32) -> i32 {
+        match self.never_ran.as_ref().or(self.stranded.as_ref()) {
+            Some(failure) if code == 0 => failure.code.number().into(),
+            _ => code,
+        }
+    }
 }
 
 /// Chooses the node for the tool's sessions: one that is in service and has applied all that the cluster has committed,
@@ -340,6 +354,7 @@ impl<'a> Migration<'a> {
         self.command = Some(Command {
             writer,
             progress,
+            began: std::time::Instant::now(),
             plans,
             failed,
             noted,
@@ -548,17 +563,25 @@ impl<'a> Migration<'a> {
         self.record_inherited_progress(endpoint).await;
         // A failure is kept in `unverified`.
         let _ = self.verify_shortcuts().await;
-        let refusal = self.refusal.take().filter(|_| exit_code != 0 || self.halted.is_some());
-        let refusal = refusal.map(|error| self.with_advice(error, endpoint, signals));
-        let stranded = self.take_stranded();
-        let mut ended = Ended { refusal, unverified: self.unverified.take(), stranded, ..Ended::default() };
-        // Only a failed command is remembered.
-        let exit_code = match &ended.stranded {
-            Some(failure) if exit_code == 0 => failure.code.number().into(),
-            _ => exit_code,
+        let refusal = self.refusal.take().filter(|_| exit_code != 0);
+        let mut refused = endpoint.refused();
+        refused.retain(|one| self.command.as_ref().is_some_and(|command| one.at >= command.began));
+        // The refusal that has ended the tool is reported by itself.
+        let is_reported =
+            |one: &mut Refused| refusal.as_ref().is_some_and(|it| it.failure.message == one.refusal.failure.message);
+        while refused.pop_if(is_reported).is_some() {}
+        let has_ignored_refusal = exit_code == 0 && refused.iter().any(|one| one.has_gone_on);
+        let mut ended = Ended {
+            refusal: refusal.map(|error| self.with_advice(error, endpoint, signals)),
+            unverified: self.unverified.take(),
+            stranded: self.take_stranded(),
+            never_ran: self.never_ran(&refused, endpoint),
+            ..Ended::default()
         };
-        if ended.refusal.is_some() {
-            ended.notes = self.restore_keys(endpoint, sink, signals).await;
+        // Only a failed command is remembered.
+        let exit_code = ended.exit_code(exit_code);
+        if ended.refusal.is_some() || ended.never_ran.is_some() {
+            ended.notes = self.restore_keys(has_ignored_refusal, endpoint, sink, signals).await;
         }
         self.save_sources(exit_code != 0).await;
         self.store_fingerprints(exit_code != 0).await;
@@ -580,7 +603,8 @@ impl<'a> Migration<'a> {
             is_half_way: self.halted.is_some(),
         });
         let mut summary = Summary {
-            text: ended.stranded.as_ref().map(|failure| failure.message.clone()).unwrap_or_default(),
+            text: Vec::from_iter(ended.stranded.iter().chain(&ended.never_ran).map(|it| it.message.as_str())).join(" "),
+            has_ignored_refusal,
             progressed,
             goes_on: is_service && endpoint.sessions().contains(&command.last_change.0.into()),
             ..Summary::default()
@@ -638,8 +662,8 @@ impl<'a> Migration<'a> {
         let halted = self.halted.take();
         let outcome = if halted.is_some() { "resumable".to_owned() } else { state.to_string() };
         progress.lacks_node = node_problems.is_some();
-        let stranded = Some(summary.text.clone()).filter(|text| !text.is_empty());
-        let text = stranded.into_iter().chain(text).chain(halted).chain(node_problems).collect::<Vec<_>>().join(" ");
+        let failures = Some(summary.text.clone()).filter(|text| !text.is_empty());
+        let text = failures.into_iter().chain(text).chain(halted).chain(node_problems).collect::<Vec<_>>().join(" ");
         progress.finish(&outcome, u8::try_from(exit_code).unwrap_or(u8::MAX), &text);
         send(&self.settings.notify, &message(News::Finished, &progress, &text));
         let summary =

@@ -27,15 +27,17 @@ fn drops_key(plan: &Plan) -> Option<&PlannedStatement> {
 
 impl Migration<'_> {
     /// Rolls back each DROP PRIMARY KEY of this command whose table still has no key. Returns notes for the user.
+    /// A tool that `has_gone_on` would not drop the key again.
     pub(super) async fn restore_keys(
         &mut self,
+        has_gone_on: bool,
         endpoint: &Endpoint,
         sink: &mut dyn Listener,
         signals: &mut Signals,
     ) -> Vec<String> {
         let Some(command) = self.command.as_ref().filter(|_| self.halted.is_none()) else { return Vec::new() };
         let dropped = command.plans.iter().enumerate().filter_map(|(at, plan)| {
-            let is_noted = at < command.noted.get(default_database(plan)).copied().unwrap_or(0);
+            let is_noted = has_gone_on || at < command.noted.get(default_database(plan)).copied().unwrap_or(0);
             Some((drops_key(plan)?.table()?, plan.clone(), is_noted))
         });
         let mut said = Vec::new();

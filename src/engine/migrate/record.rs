@@ -98,6 +98,8 @@ pub(super) struct Summary {
     pub(super) changes_memory: bool,
     /// Service mode has released the lease while the client was still connected, so the migration may continue in the next run.
     pub(super) goes_on: bool,
+    /// The tool has made changes after a refusal, and has exited with 0. So no statement has stopped it.
+    pub(super) has_ignored_refusal: bool,
     /// By default database: the fingerprints of the changed objects after a failure. A retry detects outside changes by them.
     pub(super) left_by_database: BTreeMap<String, Left>,
     pub(super) tally: Tally,
@@ -184,7 +186,8 @@ impl Start {
         let is_final = |entry: &Entry| entry.refused && entry.done >= of_the_tool;
         let needs_consent = |entry: &Entry| is_final(entry) && entry.stop.as_ref().is_some_and(|it| it.needs_consent);
         let last = || self.entries.iter().rposition(is_final).filter(|_| !self.was_killed());
-        self.entries.iter().position(needs_consent).or_else(last).filter(|_| self.summary.exit_code != Some(0))
+        let has_stopped = self.summary.exit_code != Some(0) && !self.summary.has_ignored_refusal;
+        self.entries.iter().position(needs_consent).or_else(last).filter(|_| has_stopped)
     }
 
     /// Adds to `memory` the statements and writes that this attempt completed in a database, in their order, and where it stopped.

@@ -37,6 +37,10 @@ pub(super) struct ClientError {
     pub(super) failure: Failure,
     /// Decides how the refusal is journalled for the tool's next attempt.
     pub(super) kind: RefusalKind,
+    /// The server would have rejected the statement too, so a tool may be right to go on.
+    is_servers: bool,
+    /// The command that runs the statement without the tool.
+    pub(super) apply_command: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,7 +63,19 @@ impl From<Failure> for ClientError {
 
 impl ClientError {
     pub(super) fn new((code, state): Number, failure: Failure) -> Self {
-        Self { code, state: state.to_owned(), failure, kind: RefusalKind::Other }
+        Self {
+            code,
+            state: state.to_owned(),
+            failure,
+            kind: RefusalKind::Other,
+            is_servers: false,
+            apply_command: None,
+        }
+    }
+
+    /// An error that the plain client would have got too.
+    pub(super) fn of_server(number: Number, failure: Failure) -> Self {
+        Self { is_servers: true, ..Self::new(number, failure) }
     }
 
     /// The error reply for the client. A long text is truncated so that the next command still fits at its end.
@@ -81,7 +97,8 @@ impl ClientError {
         } else {
             text
         };
-        Reply::refusal(self.code, &self.state, &format!("{text}{next}"))
+        let reply = Reply::refusal(self.code, &self.state, &format!("{text}{next}"));
+        if self.is_servers { reply } else { reply.marked_own(self.failure.clone(), self.apply_command.clone()) }
     }
 }
 
@@ -157,11 +174,21 @@ pub(super) fn server_error_source(sql: &str, dialect: Dialect, statement: &Plann
 
 /// An error with the plan's reason as its text, and the number that the server would have given.
 pub(super) fn server_style_error(statement: &PlannedStatement, number: Number) -> ClientError {
-    ClientError::new(number, Failure::refused(statement.why()))
+    ClientError::of_server(number, Failure::refused(statement.why()))
 }
 
 /// The error for a statement that the plan refuses whatever is accepted.
-pub(super) fn refused_plan_error(shown: &Plan, sql: &str, database: Option<&str>) -> ClientError {
+pub(super) fn refused_plan_error(shown: &Plan, sql: &str, database: Option<&str>, is_strict: bool) -> ClientError {
+    const ROWS_THE_SERVER_REJECTS: &[&str] = &[
+        "rows-duplicates",
+        "rows-invalid-characters",
+        "rows-invalid-values",
+        "rows-members-in-use",
+        "rows-orphans",
+        "rows-out-of-range",
+        "rows-too-long",
+        "rows-violations",
+    ];
     let has = |code: &str| shown.refused().flat_map(|refused| &refused.reasons).any(|reason| reason.code == code);
     let number = match () {
         () if has("rows-duplicates") => ER_DUP_ENTRY,
@@ -170,7 +197,12 @@ pub(super) fn refused_plan_error(shown: &Plan, sql: &str, database: Option<&str>
     };
     let why = shown.refused().next().map(PlannedStatement::why).unwrap_or_default();
     let failure = Failure::refused(format!("This schema change is refused, and nothing was changed. {why}"));
-    ClientError::new(number, failure.next(plan_command(sql, database)))
+    // The plan refuses NULLs in any mode, but a lenient server replaces them.
+    let rejects_nulls = is_strict && !sql.to_ascii_uppercase().contains("IGNORE");
+    let is_servers = rejected_by_server(shown).is_some()
+        || rejects_nulls && has("rows-nulls")
+        || ROWS_THE_SERVER_REJECTS.iter().any(|code| has(code));
+    ClientError { is_servers, ..ClientError::new(number, failure.next(plan_command(sql, database))) }
 }
 
 /// The error for a statement that would do something else in the session of a rehearsal or a run.
@@ -180,8 +212,39 @@ pub(super) fn session_dependent_error(why: &str) -> ClientError {
 }
 
 fn plan_command(sql: &str, database: Option<&str>) -> String {
+    format!("schema plan{}", statement_options(sql, database))
+}
+
+fn statement_options(sql: &str, database: Option<&str>) -> String {
     let database = database.map_or_else(String::new, |name| format!(" --database {}", shell_word(name)));
-    format!("schema plan{database} -e {}", shell_word(&without_comments(&without_secrets(sql))))
+    format!("{database} -e {}", shell_word(&without_comments(&without_secrets(sql))))
+}
+
+/// The command that runs `script` with the question answered. `None` if that answer is a risk, or if a secret would be masked.
+pub(super) fn apply_command(question: &Question, script: &str, database: Option<&str>) -> Option<String> {
+    let codes = Vec::from_iter(question.conditions.iter().map(|(code, _)| code.as_str())).join(",");
+    (!question.risks_outage() && without_secrets(script) == script)
+        .then(|| format!("schema apply --accept {codes}{}", statement_options(script, database)))
+}
+
+/// The server's answer to a statement that a run has sent in the client's session. The run adds ALGORITHM and LOCK, limits the
+/// wait for locks and may kill the statement, so the errors that come of that are its own.
+pub(super) fn answer_of_run(answer: Reply, ending: Ending, of_rows: bool) -> Reply {
+    use server_error::*;
+    const OF_THE_RUN: [u16; 6] = [
+        ALTER_OPERATION_NOT_SUPPORTED,
+        ALTER_OPERATION_NOT_SUPPORTED_REASON,
+        LOCK_DEADLOCK,
+        LOCK_WAIT_TIMEOUT,
+        QUERY_INTERRUPTED,
+        STATEMENT_TIMEOUT,
+    ];
+    match &answer.error {
+        Some(error) if OF_THE_RUN.contains(&error.code) => {
+            answer.marked_own(incomplete_run_error(ending, of_rows).failure, None)
+        }
+        _ => answer,
+    }
 }
 
 /// The error for a statement whose conditions nobody has accepted. `retry` is the command line that retries with `--accept`.
@@ -245,8 +308,11 @@ pub(super) fn incomplete_run_error(ending: Ending, of_rows: bool) -> ClientError
         (true, false) => failure.next("schema status"),
         (true, true) => failure,
     });
-    if let Some(of_server) = ending.error {
-        (error.code, error.state) = of_server;
+    if let Some((code, state)) = ending.error {
+        // These classes are about the rows: truncation, a wrong value, a constraint, and a trigger's SIGNAL. Any other error may
+        // come of the run's account, or of its method.
+        error.is_servers = ending.outcome.is_final() && ["01", "22", "23", "45"].iter().any(|it| state.starts_with(it));
+        (error.code, error.state) = (code, state);
     }
     if values_differ {
         error.kind = RefusalKind::ValuesDiffer;
@@ -259,22 +325,40 @@ mod tests {
     use super::*;
     use crate::run::Outcome;
 
-    #[test]
-    fn a_server_s_error_keeps_its_number() {
-        let error = Some((1062, "23000".to_owned()));
-        let ending = Ending {
+    fn ending(outcome: Outcome, code: u16, state: &str) -> Ending {
+        Ending {
             keeps_copy: false,
             way_on: Default::default(),
-            outcome: Outcome::Undone,
-            text: "Duplicate entry".to_owned(),
-            error,
+            outcome,
+            text: "It has failed.".to_owned(),
+            error: Some((code, state.to_owned())),
             left: Vec::new(),
             outgrown: false,
             lacks_node: false,
             statements: Vec::new(),
-        };
-        let error = incomplete_run_error(ending, true).reply().error.unwrap();
+        }
+    }
+
+    #[test]
+    fn a_server_s_error_keeps_its_number() {
+        let error = incomplete_run_error(ending(Outcome::Undone, 1062, "23000"), true).reply().error.unwrap();
         assert_eq!((error.code, error.state.as_str()), (1062, "23000"));
+    }
+
+    #[test]
+    fn an_error_of_a_run_is_its_own_unless_the_plain_client_would_get_it() {
+        for (outcome, code, state, is_own) in [
+            (Outcome::Undone, 1062, "23000", false),
+            (Outcome::Resumable, 1062, "23000", true),
+            (Outcome::Undone, 1227, "42000", true),
+        ] {
+            let reply = incomplete_run_error(ending(outcome, code, state), false).reply();
+            assert_eq!(reply.refusal.is_some(), is_own, "{outcome:?} {code}");
+        }
+        for (code, is_own) in [(1205, true), (1118, false)] {
+            let reply = answer_of_run(Reply::refusal(code, "HY000", ""), ending(Outcome::Undone, code, "HY000"), false);
+            assert_eq!(reply.refusal.is_some(), is_own, "{code}");
+        }
     }
 
     #[test]

@@ -77,6 +77,11 @@ impl ToolSession {
         Ok(())
     }
 
+    /// Whether the session's `sql_mode` is strict. `None` if it has that of the server.
+    pub(super) fn is_strict(&self) -> Option<bool> {
+        self.settings.iter().find(|(name, _)| name == "sql_mode").map(|(_, mode)| mode.contains("STRICT_"))
+    }
+
     /// One SET for each setting.
     pub(super) fn sets(&self) -> Vec<String> {
         self.settings.iter().map(|(name, value)| format!("SET {name} = {value}")).collect()
@@ -205,12 +210,12 @@ impl ClientAccount {
             let text = "While log_bin_trust_function_creators is OFF, only an account with SUPER may create triggers and \
                         functions. Nothing was changed.";
             let next = "SET GLOBAL log_bin_trust_function_creators = ON, on every node";
-            return Err(ClientError::new(ER_ROUTINE_NEEDS_SUPER, Failure::refused(text).next(next)));
+            return Err(ClientError::of_server(ER_ROUTINE_NEEDS_SUPER, Failure::refused(text).next(next)));
         }
         let what = format!("{} ON {}", need.any[0].privilege, need.any[0].on);
         let failure = Failure::refused(format!("The account of this session lacks {what}. Nothing was changed."));
         let (user, host) = self.account.rsplit_once('@').unwrap_or((&self.account, "%"));
         let next = format!("GRANT {what} TO {}@{}", quote_name(user), quote_name(host));
-        Err(ClientError::new(ER_TABLE_ACCESS_DENIED, failure.next(next)))
+        Err(ClientError::of_server(ER_TABLE_ACCESS_DENIED, failure.next(next)))
     }
 }

@@ -221,6 +221,13 @@ async fn the_policy_makes_a_stall_a_question() -> Result<(), Error> {
     assert_says(&asked, &["was rolled back", ANNOUNCED]);
     assert_eq!(sum(&sandbox, "stall_asks").await?, "0");
 
+    // A later COMMIT does not bring those rows back.
+    let deploy = Deploy::under(&confirming(&sandbox), &sandbox, "stall_asks", &[]);
+    let mut tool = deploy.session(&["BEGIN", ADD_ONE]).await;
+    assert_eq!(error_code(tool.query_drop("COMMIT").await), Some(NEEDS_ANSWER));
+    send(&mut tool, &["BEGIN", "INSERT INTO u (id) VALUES (1)", "COMMIT"]).await;
+    assert_says(&deploy.exit(0).expect_code(7), &["`COMMIT of the rows of stall_asks.t`"]);
+
     let next = asked.next_command();
     let answer = next.split(' ').find(|word| word.starts_with("large-write-set@")).unwrap_or_else(|| panic!("{next}"));
     let deploy = Deploy::under(&confirming(&sandbox), &sandbox, "stall_asks", &["--accept", answer]);

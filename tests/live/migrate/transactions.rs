@@ -328,12 +328,14 @@ async fn a_second_attempt_changes_the_rows_once() -> Result<(), Error> {
     let _open = killed.session(&["SET AUTOCOMMIT = 0", ADD_ONE]).await;
     killed.migrate.kill().unwrap();
     killed.exit(0);
-    for (end, code) in [("ROLLBACK", 7), ("COMMIT", 0)] {
+    for end in ["ROLLBACK", "COMMIT"] {
         let deploy = Deploy::start(&sandbox, "tx_again", &[]);
         let mut tool = deploy.session(&["SET AUTOCOMMIT = 0"]).await;
         assert_eq!(error_code(tool.query_drop("DELETE FROM t WHERE v = 2").await), Some(NEEDS_ANSWER));
         send(&mut tool, &[ADD_ONE, end]).await;
-        deploy.exit(0).expect_code(code);
+        // The DELETE never ran.
+        let said = deploy.exit(0).expect_code(7).stderr;
+        assert_eq!(said.contains("the tool has not committed its transaction"), end == "ROLLBACK", "{said}");
         assert_eq!(added(&sandbox, "tx_again").await?, "2");
     }
     Ok(())
@@ -362,7 +364,7 @@ async fn a_service_remembers_stranded_rows() -> Result<(), Error> {
         send(&mut tool, statements).await;
         assert_eq!(error_code(tool.query_drop("UPDATE t SET v = v + 2 WHERE id = 1").await), error);
         kill(Pid::from_raw(service.id().cast_signed()), Signal::SIGTERM).unwrap();
-        assert_eq!(service.wait().unwrap().code(), Some(0));
+        assert_eq!(service.wait().unwrap().code(), Some(if error.is_some() { 7 } else { 0 }));
     };
     serve(&["SET AUTOCOMMIT = 0", ADD_ONE, "ROLLBACK"], Some(NEEDS_ANSWER)).await;
     serve(&[], Some(NEEDS_ANSWER)).await;

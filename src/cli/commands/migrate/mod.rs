@@ -16,6 +16,7 @@ use crate::cli::gone_nodes::GoneNodes;
 use crate::cli::metrics::MetricsArg;
 use crate::cli::planning::{KeepArg, MethodArg};
 use crate::cli::terminal::consent::{Consent, Terminal};
+use crate::cli::terminal::next_step::ready_to_paste;
 use crate::cli::terminal::output::{self, Format};
 use crate::cli::terminal::run_view::RunView;
 use crate::cli::{Global, child};
@@ -217,18 +218,29 @@ async fn serve(
     if child.is_some() && code == 0 && !seen.any_client && bypass.is_none() {
         ended.notes.push(NO_CLIENT.to_owned());
     }
-    let failure = ended.unverified.take().or(bypass).or_else(|| ended.stranded.take_if(|_| code == 0));
+    if child.is_none() {
+        ended.never_ran = migration.never_ran_in_service(&endpoint);
+    }
+    let failure = ended.unverified.take().or(bypass);
+    let failure =
+        failure.or_else(|| if code == 0 { ended.never_ran.take().or_else(|| ended.stranded.take()) } else { None });
     report(ended, failure.as_ref().map_or(code, |failure| failure.code.number().into()), &mut view);
-    failure.map_or(Ok(code), Err)
+    failure.map(pasteable).map_or(Ok(code), Err)
+}
+
+/// Gives each command in a failure the `--config` that was typed, without which it would go to another cluster.
+fn pasteable(mut failure: Failure) -> Failure {
+    failure.hints.iter_mut().chain(&mut failure.next).for_each(|line| *line = ready_to_paste(line));
+    failure
 }
 
 /// Prints the summary, and then the refusal with its next command: the tool's own error message may have cut that off.
 fn report(ended: Ended, exit_code: i32, view: &mut RunView) {
     if let Some(deploy) = &ended.deploy {
-        view.finish_deploy(deploy, exit_code);
+        view.finish_deploy(deploy, ended.exit_code(exit_code));
     }
-    let failures = [ended.stranded, ended.refusal, ended.unverified].into_iter().flatten();
-    for text in ended.notes.into_iter().chain(failures.map(|failure| failure.to_string())) {
+    let failures = [ended.stranded, ended.never_ran, ended.refusal, ended.unverified].into_iter().flatten();
+    for text in ended.notes.into_iter().chain(failures.map(|failure| pasteable(failure).to_string())) {
         output::note(&format!("schema: {}", printable(&text)));
     }
 }

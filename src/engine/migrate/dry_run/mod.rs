@@ -9,7 +9,7 @@ mod row_size;
 mod tables;
 mod throwaway;
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use forecast::Timeline;
 pub use forecast::{Commits, Forecast, RowForecast, Size, Step};
@@ -32,11 +32,12 @@ use crate::config::{Node, Settings};
 use crate::ddl::ast::Kind;
 use crate::endpoint::run_once::{Answer, Verdict};
 use crate::endpoint::{
-    Announced, Announcement, Change, Committed, Endpoint, Repetition, Reply, Request, Throwaway, Trial, Weighing,
+    Announced, Announcement, Change, Committed, Endpoint, Refused, Repetition, Reply, Request, Throwaway, Trial,
+    Weighing,
 };
 use crate::failure::Failure;
-use crate::plan::Plan;
 use crate::plan::facts::TableName;
+use crate::plan::{Method, Plan};
 
 /// A dry run under way.
 pub struct DryRun<'a> {
@@ -256,10 +257,16 @@ impl<'a> DryRun<'a> {
     ///
     /// # Errors
     /// When the copy has failed, or too little of the cluster could be seen.
-    pub fn end(mut self, code: i32, ended: Instant) -> Result<Forecast, Failure> {
+    pub fn end(mut self, code: i32, ended: Instant, endpoint: &Endpoint) -> Result<Forecast, Failure> {
         self.failure.map_or(Ok(()), Err)?;
         self.row_changes.end_sessions();
         self.row_changes.flush(&mut self.foresight, &mut self.timeline);
+        // The endpoint refuses some statements by itself, as it does in the real run.
+        for Refused { statement, refusal, .. } in endpoint.refused() {
+            let (seconds, refusal) = (Some(0.0), Some(refusal.failure.message));
+            let step = Step { statement, methods: vec![Method::Refuse], seconds, refusal, ..Step::default() };
+            self.timeline.push(step, ended, Duration::ZERO);
+        }
         let failed = format!("The command ended with exit code {code}. What it sends after that point is unknown.");
         let limits = (code != 0).then_some(failed).into_iter().chain(self.server.limits()).collect();
         Ok(Forecast { limits, not_ready: self.foresight.not_ready, ..self.timeline.end(ended) })

@@ -52,7 +52,7 @@ pub(super) async fn run(
     if !seen.any_client {
         return Err(Failure::unobservable(format!("{} The dry run has seen nothing.", super::NO_CLIENT)));
     }
-    let forecast = dry_run.end(code, ended)?;
+    let forecast = dry_run.end(code, ended, &endpoint)?;
     let next = (code == 0 && !forecast.has_refusal()).then(|| terms.next(forecast.questions(), &seen));
     match args.format {
         Format::Human => output::print_folded(&printable(&page::page(&forecast, next.as_deref())))?,
