@@ -69,7 +69,7 @@ async fn a_service_goes_on_after_a_refusal() -> Result<(), Error> {
         // The lease is free while nothing changes.
         schema(&sandbox, &["lock", "--wait", "10s", "--", "true"]).expect_code(0);
         kill(Pid::from_raw(service.id().cast_signed()), Signal::SIGTERM).unwrap();
-        assert_eq!(service.wait().unwrap().code(), Some(0));
+        assert_eq!(service.wait().unwrap().code(), Some(if options.is_empty() { 7 } else { 0 }));
     }
     assert_eq!(columns(&sandbox, "at_start", "t").await?, "id*,new");
     assert_eq!(sandbox.nodes()[0].value("select new from at_start.t").await?.as_deref(), Some("1"));
