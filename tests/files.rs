@@ -195,6 +195,46 @@ fn the_plan_says_what_it_took_a_file_for() {
 }
 
 #[test]
+fn a_note_on_the_way_back_leaves_no_statement_out() {
+    for note in [
+        "-- Rollback:\n-- ALTER TABLE t DROP a;\n\n-- Step 2",
+        "-- Rollback:\r\n-- ALTER TABLE t DROP a;\r\n\r",
+        "--DOWN\n--DROP TABLE t; -- and its rows\n-- Step 2",
+        "-- ==== Undo ====\n\n-- By hand:\n# DELETE FROM t\n#   WHERE a = 1;\n",
+        "-- Revert script\n/*\nDROP TABLE t;\n*/",
+        "-- Rollback plan\n-- DROP TABLE t;\n",
+        "-- Rollback: DROP TABLE t;",
+    ] {
+        let dir = folder(&[("m.sql", &format!("DO 1;\n{note}\nDO 2;\n{note}\nDO 3;\n-- Rollback:\n-- none\n"))]);
+        assert_eq!(statements(&plan(dir.path(), "m.sql")), ["DO 1", "DO 2", "DO 3"], "{note}");
+        assert!(schema(dir.path(), &format!("{PLAN} --down m.sql")).2.contains("has no down migration"), "{note}");
+        assert!(!schema(dir.path(), "lint m.sql").1.contains("unreadable"), "{note}");
+    }
+}
+
+#[test]
+fn a_down_mark_without_an_up_mark_needs_the_name_of_its_framework() {
+    for (mark, framework) in [
+        ("-- Rollback:", "comments"),
+        ("-- DOWN\n-- Drop the table\n", "comments"),
+        ("-- Undo\n-- DROP INDEX i ON t;", "comments"),
+        ("-- Down\n-- Rollback:\n-- DROP INDEX i ON t;", "comments"),
+        ("-- Upgrade script\n-- Rollback:\n-- DROP TABLE t;\n", "comments"),
+        ("-- +tool down", "comments"),
+        ("-- migrate:down", "dbmate"),
+    ] {
+        let dir = folder(&[("m.sql", &format!("DO 1;\n{mark}\nDO 2;\n"))]);
+        for way in ["m.sql", "--down m.sql"] {
+            let (code, _, said) = schema(dir.path(), &format!("{PLAN} {way}"));
+            assert!(code == 2 && said.contains("may begin the down migration"), "{mark}: {said}");
+        }
+        assert_eq!(schema(dir.path(), "lint m.sql").0, 1, "{mark}");
+        assert_eq!(statements(&plan(dir.path(), &format!("--framework {framework} m.sql"))), ["DO 1"], "{mark}");
+        assert_eq!(statements(&plan(dir.path(), "--framework plain m.sql")), ["DO 1", "DO 2"], "{mark}");
+    }
+}
+
+#[test]
 fn the_last_word_of_a_name_counts_only_beside_the_way_up() {
     let dir = folder(&[("1_a_up.sql", "DO 1;"), ("1_a_down.sql", "DO 2;"), ("2_add_thumbs_down.sql", "DO 3;")]);
     for files in ["1_a_down.sql 1_a_up.sql 2_add_thumbs_down.sql", "."] {

@@ -169,7 +169,7 @@ impl<'a> Migration<'a> {
             let name: String = name.collect();
             code.to_mut().replace_range(span.clone(), &name);
         }
-        let (sections, by_words) = layout.sections(&code, dialect);
+        let (sections, by_words) = layout.sections(text, &code, dialect, evidence);
         if evidence == Evidence::None && by_words {
             (framework, evidence) = (Framework::Comments, Evidence::Marks);
         } else if evidence == Evidence::None && sections[0].direction == Direction::Down {

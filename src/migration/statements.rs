@@ -49,6 +49,23 @@ pub struct FileSummary {
     pub skipped: usize,
 }
 
+impl FileSummary {
+    /// A sentence on the statements of these files that do not run; `None` if all do.
+    pub(crate) fn describe_left_out(files: &[Self]) -> Option<String> {
+        let files = Vec::from_iter(files.iter().filter(|file| file.other_way + file.skipped > 0));
+        let first = files.first()?;
+        let more = if files.len() > 1 { format!(" and {} more", files.len() - 1) } else { String::new() };
+        let counts = [
+            (files.iter().map(|file| file.other_way).sum::<usize>(), "of the other direction (up or down)"),
+            (files.iter().map(|file| file.skipped).sum(), "that the framework skips"),
+        ];
+        let counts = counts.iter().filter(|(count, _)| *count > 0);
+        let counts =
+            counts.map(|(count, which)| format!("{count} statement{} {which}", if *count == 1 { "" } else { "s" }));
+        Some(format!("Left out of {}{more}: {}.", first.file, Vec::from_iter(counts).join(", and ")))
+    }
+}
+
 const NOT_TEXT: &str =
     "This byte is not UTF-8. Convert the file first, for example: iconv -f WINDOWS-1252 -t UTF-8 OLD > NEW.";
 const TEMPLATE: &str =

@@ -39,7 +39,7 @@ fn each_way_is_read_by_itself() {
         ("m.sql", "-- // people\nA;\n\n-- //@UNDO\nB;", "A", "B"),
         ("m.sql", "# --- !Ups\nA;\n# --- !Downs\nB;", "A", "B"),
         ("m.sql", "-- Up\nA;\n-- Down\nB;", "A", "B"),
-        ("m.sql", "A;\n-- ROLLBACK:\nB;", "A", "B"),
+        ("m.sql", "-- Up\nA;\n-- ROLLBACK:\nB;", "A", "B"),
         (
             "m.sql",
             "CREATE PROCEDURE p() BEGIN\n  -- undo\n  ROLLBACK;\nEND;\nB;",

@@ -4,6 +4,8 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use super::Evidence;
+use super::notes::is_note;
 use crate::migration::{Cause, Direction, Obstacle};
 use crate::sql::{self, Content, Dialect};
 
@@ -61,8 +63,10 @@ pub(crate) struct Rollback {
     pub(crate) missing: Vec<Obstacle>,
 }
 
-const POSSIBLE_DOWN_MARK: &str = "This comment may begin the down migration, and statements stand after it. If they undo the change, write \
-                           `-- migrate:down` in its place. If they belong to the change, add `--framework plain`.";
+pub(super) const POSSIBLE_DOWN_MARK: &str = "This comment may begin the down migration, and statements stand after it. If they undo the \
+    change, write `-- migrate:up` at the top and `-- migrate:down` here, or name the file's framework: `--framework NAME`, \
+    which is `comments` for plain words. \
+    If they belong to the change, add `--framework plain`.";
 const MISSPELT_DOWN_MARK: &str = "This comment may be meant to begin the down migration, but it is not the mark of the file's framework. Write \
                         that mark, or another comment.";
 const CONFLICTING_FRAMEWORK_MARK: &str = "This mark is not of the framework that the file's name or first mark shows, and the two disagree on \
@@ -79,37 +83,74 @@ impl Layout {
         self.turns.push((line.clone(), Turn::Own(Section { start: line.start, direction, repeats, doubt })));
     }
 
-    /// The sections of `code`, and whether ordinary words have begun a way back.
-    pub(crate) fn sections(&self, code: &str, dialect: Dialect) -> (Vec<Section>, bool) {
+    /// The sections of `code`, and whether ordinary words have begun a way back. `text` is `code` with all its comments.
+    ///
+    /// Unless the user has named the framework, words leave statements out only in a file that has an up mark too.
+    pub(crate) fn sections(
+        &self,
+        text: &str,
+        code: &str,
+        dialect: Dialect,
+        evidence: Evidence,
+    ) -> (Vec<Section>, bool) {
         let is_marked = self.turns.iter().filter(|(_, turn)| matches!(turn, Turn::Own(_))).count() > 1;
-        let mut pieces = None;
-        let mut is_between = |at: usize| {
-            let pieces = pieces.get_or_insert_with(|| sql::split(code, &dialect).pieces().peekable());
-            while pieces.next_if(|piece| piece.span.end <= at).is_some() {}
-            pieces.peek().is_some_and(|piece| matches!(piece.content, Content::Trivia(_)))
-        };
+        let turns = self.turns_that_count(text, code, dialect);
+        let has_up = turns.iter().any(|(line, turn, _)| match turn {
+            Turn::Own(section) => section.direction == Direction::Up && !line.is_empty(),
+            other => matches!(other, Turn::Words(Direction::Up)),
+        });
         let (mut sections, mut by_words) = (Vec::<Section>::new(), false);
-        for (line, turn) in &self.turns {
+        for (line, turn, comments) in turns {
             let (direction, repeats) =
                 sections.last().map_or((Direction::Up, false), |now| (now.direction, now.repeats));
             let next = |direction, doubt| Section { start: line.start, direction, repeats, doubt };
-            let doubt = |cause, why: &str| next(direction, Some(Obstacle::new(line.clone(), cause, why)));
+            let doubt = |way, cause, why: &str| next(way, Some(Obstacle::new(line.clone(), cause, why)));
+            let is_guess = evidence != Evidence::Setting && direction == Direction::Up;
             sections.push(match turn {
                 Turn::Own(section) => section.clone(),
-                Turn::Foreign(other) if *other != direction => {
-                    Section { direction: *other, ..doubt(Cause::Text, CONFLICTING_FRAMEWORK_MARK) }
-                }
-                Turn::Words(other) if is_between(line.start) => {
+                Turn::Foreign(other) if *other != direction => doubt(*other, Cause::Text, CONFLICTING_FRAMEWORK_MARK),
+                Turn::Words(Direction::Down) if is_guess => match (has_up, is_note(comments, dialect)) {
+                    (false, true) => continue,
+                    (true, false) => {
+                        by_words = true;
+                        next(Direction::Down, None)
+                    }
+                    // A heading such as `-- Upgrade script` reads as an up mark, so a note below it stays in doubt.
+                    _ => doubt(direction, Cause::Text, POSSIBLE_DOWN_MARK),
+                },
+                Turn::Words(other) => {
                     by_words |= *other == Direction::Down;
                     next(*other, None)
                 }
-                Turn::MayBeDown if direction == Direction::Up && is_between(line.start) => {
-                    doubt(Cause::Guess, if is_marked { MISSPELT_DOWN_MARK } else { POSSIBLE_DOWN_MARK })
+                Turn::MayBeDown if direction == Direction::Up && !is_note(comments, dialect) => {
+                    doubt(direction, Cause::Guess, if is_marked { MISSPELT_DOWN_MARK } else { POSSIBLE_DOWN_MARK })
                 }
                 _ => continue,
             });
         }
         (sections, by_words)
+    }
+
+    /// The turns, without words that stand within a statement. Words come with the text from them to the next statement.
+    fn turns_that_count<'t>(
+        &self,
+        text: &'t str,
+        code: &str,
+        dialect: Dialect,
+    ) -> Vec<(&Range<usize>, &Turn, &'t str)> {
+        let (mut pieces, mut turns) = (None, Vec::new());
+        for (line, turn) in &self.turns {
+            if matches!(turn, Turn::Own(_) | Turn::Foreign(_)) {
+                turns.push((line, turn, ""));
+                continue;
+            }
+            let pieces = pieces.get_or_insert_with(|| sql::split(code, &dialect).pieces().peekable());
+            while pieces.next_if(|piece| piece.span.end <= line.start).is_some() {}
+            if let Some(piece) = pieces.peek().filter(|piece| matches!(piece.content, Content::Trivia(_))) {
+                turns.push((line, turn, text.get(line.start..piece.span.end).unwrap_or_default()));
+            }
+        }
+        turns
     }
 }
 

@@ -8,7 +8,7 @@
 //! | Play | `# --- !Ups`, `# --- !Downs` |
 //! | rambler, node-pg-migrate, shmig and people | `-- rambler down`, `-- Down Migration`, `-- ==== DOWN ====`, `-- rollback` |
 
-use super::layout::{Layout, Turn};
+use super::layout::{Layout, POSSIBLE_DOWN_MARK, Turn};
 use super::lines::Line;
 use super::{Evidence, Framework};
 use crate::migration::{Cause, Direction, Obstacle};
@@ -111,10 +111,18 @@ pub(crate) fn layout(
         }
     }
     let reads_words = framework == Framework::Comments || evidence == Evidence::None;
+    // MyBatis has no up mark, and a file's name can say that all of it is the way down.
+    let lacks_up =
+        !has_up && evidence == Evidence::Marks && framework != Framework::MyBatis && direction == Direction::Up;
     let lacks_down = up_mark(framework).is_some() && !has_down;
     for (line, mark) in marks {
         let span = line.span();
         match mark {
+            Some((owner, Mark::Turn(Direction::Down))) if owner == framework && lacks_up && !line.is_quoted => {
+                let doubt = Obstacle::new(span.clone(), Cause::Text, POSSIBLE_DOWN_MARK);
+                layout.begin_section(span.clone(), direction, false, Some(doubt));
+                layout.cuts.push((span, ";".to_owned()));
+            }
             Some((owner, mark)) if owner == framework => apply_mark(&mut layout, line, mark, text.len()),
             _ if line.is_quoted => {}
             Some((_, Mark::Turn(way))) if evidence != Evidence::Setting => {

@@ -5,6 +5,7 @@ pub(super) mod layout;
 pub(super) mod lines;
 pub(super) mod liquibase;
 pub(super) mod marks;
+mod notes;
 pub(super) mod own_tables;
 pub(super) mod placeholder;
 

@@ -23,6 +23,7 @@ use crate::engine::runtime::away;
 use crate::engine::runtime::hang::last_look;
 use crate::engine::runtime::past_runs::{PROGRAM_DIGESTS_KEY, program_digests};
 use crate::event::{Aborts, Event};
+use crate::migration::FileSummary;
 use crate::ordering::AWAITING_DROP_PREFIX;
 use crate::plan::Plan;
 use crate::plan::files::footprint::RunFootprint;
@@ -66,6 +67,9 @@ async fn announce(executor: &mut Executor<'_>, command: &'static str, left: Vec<
     let plan = executor.cx.plan;
     let (statements, passes, nodes) = (plan.statements.len(), plan.passes.len(), plan.nodes.clone());
     executor.cx.report(Event::RunStarted { command, title: plan.title(), statements, passes, nodes, target: None });
+    if let Some(text) = FileSummary::describe_left_out(&plan.read_as) {
+        executor.cx.hint(text);
+    }
     // Print the remaining statements, because a user who was not prompted has not seen them.
     for statement in left {
         executor.cx.hint(format!("left to do: {statement}"));
