@@ -14,6 +14,7 @@ use crate::support::{Ran, Test, database, program, schema, shared};
 pub fn tests() -> Vec<Test> {
     vec![
         test!(Quick, each_file_runs_once),
+        test!(Quick, a_file_ends_its_session_and_names_what_it_leaves_out),
         test!(Full, what_needs_a_word_is_refused),
         test!(Full, the_listing_explains_each_file),
         test!(Quick, a_database_is_taken_over),
@@ -118,6 +119,27 @@ async fn each_file_runs_once() -> Result<(), Error> {
     in_shop(&sandbox, &["apply", "--down", &format!("{}/V11__again.sql", folder.path())]).expect_code(0);
     folder.apply(&sandbox, &["--accept", "out-of-order"]).expect_code(0);
     assert_eq!(credit(&sandbox).await?, "10");
+    Ok(())
+}
+
+async fn a_file_ends_its_session_and_names_what_it_leaves_out() -> Result<(), Error> {
+    let sandbox = shared().await;
+    database(&sandbox, "shop").await;
+    let open = format!("SET autocommit = 0;\n{}", BONUS.1);
+    let both = format!("-- Up\n{}-- Down\nDROP TABLE coupon;\n", DOUBLE.1);
+    let folder = Folder::of(&[("1_a.sql", COUPONS.1), ("2_b.sql", &open), ("3_c.sql", "COMMIT;"), ("4_d.sql", &both)]);
+    assert_says(&folder.apply(&sandbox, &[]).expect_code(3), &["2_b.sql:2", "has no COMMIT"]);
+    folder.write(("2_b.sql", &format!("{open}COMMIT;")));
+    assert_says(&folder.apply(&sandbox, &[]).expect_code(0), &["4_d.sql: 1 statement of the other direction"]);
+    assert_eq!(credit(&sandbox).await?, "220");
+
+    // A file that is recorded as applied is not read for marks again.
+    folder.write(("5_e.sql", "DO 1;\n-- Rollback:\nDROP TABLE coupon;\n"));
+    folder.apply(&sandbox, &[]).expect_code(2);
+    folder.apply(&sandbox, &["--framework", "comments"]).expect_code(0);
+    folder.write(("6_f.sql", BONUS.1));
+    folder.apply(&sandbox, &[]).expect_code(0);
+    assert_eq!(credit(&sandbox).await?, "230");
     Ok(())
 }
 

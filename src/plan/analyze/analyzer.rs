@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::autocommit::{assignments, without_autocommit};
 use super::data_loss;
 use super::dependents::changed_column_names;
 use super::input::Input;
@@ -15,7 +16,7 @@ use super::session_state::SessionState;
 use super::temporary_tables::why_temporary_refused;
 use super::time_zone::Subject;
 use super::unreplicated_settings::{Local, why_timestamp_may_differ};
-use crate::ddl::ast::{Body, CreateSource, Kind, ObjectName, Operation, Scope, Statement};
+use crate::ddl::ast::{Body, Class, CreateSource, Kind, ObjectName, Operation, Scope, Statement};
 use crate::ddl::model::{Applied, Catalog, Column, Lookup};
 use crate::ddl::rewrite::safe_conversions::{is_bytes, is_text};
 use crate::ddl::{
@@ -150,9 +151,7 @@ impl<'c> StatementAnalyzer<'c> {
     }
 
     pub(crate) fn end(mut self) -> Vec<Analysis> {
-        if let Some((index, reason)) = self.transactions.never_committed() {
-            self.analyses[index - 1].role = StatementRole::Unsupported(reason);
-        }
+        self.end_session();
         backfill::group_into_transactions(&mut self.analyses);
         backfill::fence_locked_tables(&mut self.analyses, self.history.today());
         backfill::key_gaps::fence_key_gaps(&mut self.analyses, self.history.today());
@@ -169,6 +168,7 @@ impl<'c> StatementAnalyzer<'c> {
     pub(crate) fn add_statement(&mut self, input: Input<'_>) {
         let Input { file, tenant, position, text, dialect, database, known, part_of, written: users, steps, routine } =
             input;
+        self.enter_file(file, tenant);
         let step = |(database, sql)| self.track_session_step(&crate::ddl::parse(sql, dialect), sql, dialect, database);
         let mut steps: Vec<SessionStep> = steps.into_iter().map(step).collect();
         let tree = crate::ddl::parse(text, dialect);
@@ -182,7 +182,7 @@ impl<'c> StatementAnalyzer<'c> {
             Some(text) => self.role(Written { text, tree: &crate::ddl::parse(text, dialect), ..written }),
             None => self.role(written),
         });
-        self.transactions.follow(&tree, text, dialect, &role, self.analyses.len() + 1);
+        let role = self.follow_transaction(written, users, role);
         let judged = self.apply(written, &role);
         let mut analysis = self.analyze(written, role, judged);
         // A query whose result is unused still runs, because its failure would end the migration.
@@ -202,16 +202,53 @@ impl<'c> StatementAnalyzer<'c> {
                 }
             }
             StatementRole::Session => steps.push(self.track_session_step(&tree, text, dialect, database)),
+            StatementRole::LeftOut(_) if tree.kind == Kind::Set => self.session.autocommit.follow(&tree, text, []),
             StatementRole::LeftOut(_) if is_asked() => {
                 steps.push(self.track_session_step(&tree, text, dialect, database))
             }
             _ => {}
         }
+        self.transactions.set_autocommit(!self.session.autocommit.is_off);
         analysis.new_trigger = self.triggers.follow(analysis.effect.kind, &analysis.effect.names);
         (analysis.source.written, analysis.source.steps) = (users.map(ToOwned::to_owned), steps);
         (analysis.source.tenant, analysis.inlined) = (tenant.map(ToOwned::to_owned), inlined);
         self.destructive.extend((!analysis.data.destroys.is_empty()).then_some(self.analyses.len()));
         self.analyses.push(analysis);
+    }
+
+    /// Each file of a folder or of a tenant has a session of its own. Other texts go on in the session of the one before.
+    fn enter_file(&mut self, file: &str, tenant: Option<&str>) {
+        let Some(StatementSource { file: last, tenant: of, .. }) = self.analyses.last().map(|it| &it.source) else {
+            return;
+        };
+        if of.is_some() && (last.as_str(), of.as_deref()) != (file, tenant) {
+            self.end_session();
+        }
+    }
+
+    /// Refuses the row changes that a server would roll back when the session ends.
+    fn end_session(&mut self) {
+        if let Some((index, reason)) = std::mem::take(&mut self.transactions).never_committed() {
+            self.analyses[index - 1].role = StatementRole::Unsupported(reason);
+        }
+        self.session.autocommit = Default::default();
+    }
+
+    /// Tracks the open transaction. `users` is the statement in whose place this one runs. Returns the role, or a refusal.
+    fn follow_transaction(&mut self, written: Written<'_>, users: Option<&str>, role: StatementRole) -> StatementRole {
+        let Written { text, dialect, tree, .. } = written;
+        // The temporary tables that a file leaves are dropped after its last statement. That DROP is no commit of the user's.
+        if tree.kind == Kind::DropTable && self.part_of.number > 1 {
+            return role;
+        }
+        // The row changes that run in the place of DDL belong to no transaction of the user's.
+        let ddl = users.map(|sql| crate::ddl::parse(sql, dialect)).filter(|it| it.kind.class() == Class::Ddl);
+        let index = self.analyses.len() + 1;
+        let refusal = match &ddl {
+            Some(ddl) => self.transactions.follow(ddl, text, dialect, &StatementRole::Change, index),
+            None => self.transactions.follow(tree, text, dialect, &role, index),
+        };
+        refusal.map_or(role, StatementRole::Unsupported)
     }
 
     /// Classifies a statement, refusing it where the current session state makes it unsafe.
@@ -223,7 +260,7 @@ impl<'c> StatementAnalyzer<'c> {
             StatementRole::Change => self.session.why_change_refused(text, dialect),
             _ => None,
         };
-        objection.map_or(role, StatementRole::Unsupported)
+        objection.or_else(|| self.session.autocommit.why_refused(tree, text)).map_or(role, StatementRole::Unsupported)
     }
 
     /// Applies a statement to the catalog, and collects its cost, row checks and data loss.
@@ -453,7 +490,7 @@ impl<'c> StatementAnalyzer<'c> {
             locks_source: change.as_ref().is_some_and(copies_children),
             parts: divided.and_then(Result::ok),
             needs_session,
-            transaction: self.transactions.begun,
+            transaction: self.transactions.of_statement,
             own_isolation: self.session.sets_isolation,
             routine,
             ..RowWork::default()
@@ -530,7 +567,11 @@ impl<'c> StatementAnalyzer<'c> {
         dialect: Dialect,
         database: Option<&str>,
     ) -> SessionStep {
-        let assignments = if let Body::Set(assignments) = &tree.body { assignments.as_slice() } else { &[] };
+        self.session.autocommit.follow(tree, text, &SessionUse::of(text, dialect).sets);
+        let rest = without_autocommit(tree, text, dialect);
+        let parsed = rest.as_deref().map(|rest| crate::ddl::parse(rest, dialect));
+        let (tree, text) = (parsed.as_ref().unwrap_or(tree), rest.as_deref().unwrap_or(text));
+        let assignments = assignments(tree);
         for assignment in assignments.iter().filter(|one| one.scope != Scope::User) {
             self.profile.set(&assignment.name, assignment.value.of(text));
         }

@@ -2,6 +2,7 @@
 
 pub(crate) mod analysis;
 pub(crate) mod analyzer;
+pub(crate) mod autocommit;
 pub(crate) mod data_loss;
 pub(crate) mod dependents;
 pub(crate) mod idempotence;

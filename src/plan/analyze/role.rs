@@ -1,6 +1,7 @@
 //! Classifies a migration's statements: schema change, row change, session setting, skipped or refused. Also checks the settings
 //! in SET STATEMENT and in stored programs.
 
+use super::autocommit::is_autocommit;
 use super::session_variables::SessionVariable;
 use crate::ddl::Reason;
 use crate::ddl::ast::{Assignment, Body, Class, Kind, Scope, Statement};
@@ -43,7 +44,7 @@ pub fn role(statement: &Statement, text: &str, dialect: Dialect) -> StatementRol
     let own = &statement.set_statement;
     let wrong = refuse_one_node_comment(text)
         .or_else(|| refuse_multiple_statements(text, dialect))
-        .or_else(|| refuse_disallowed_setting(own))
+        .or_else(|| refuse_disallowed_setting(own.iter()))
         .or_else(|| refuse_parser_mode_change(own, text, dialect));
     if let Some(refusal) = refused(wrong) {
         return refusal;
@@ -58,15 +59,12 @@ pub fn role(statement: &Statement, text: &str, dialect: Dialect) -> StatementRol
         Class::Session => match (&statement.kind, &statement.body) {
             (Kind::Use, _) => StatementRole::LeftOut("The statements after it are planned with this database."),
             (Kind::Deallocate, _) => StatementRole::LeftOut("What was prepared is sent as a statement of its own."),
-            (_, Body::Set(assignments))
-                if assignments.iter().all(|one| one.name == "autocommit" && one.scope == Scope::Session) =>
-            {
-                StatementRole::LeftOut(
-                    "Row changes are committed when they have run, those between BEGIN and COMMIT together.",
-                )
-            }
+            (_, Body::Set(assignments)) if assignments.iter().all(is_autocommit) => StatementRole::LeftOut(
+                "While autocommit is off, row changes up to the next commit run as one transaction.",
+            ),
             (_, Body::Set(assignments)) => refused(
-                refuse_disallowed_setting(assignments).or_else(|| refuse_set_values(assignments, text, dialect)),
+                refuse_disallowed_setting(assignments.iter().filter(|one| !is_autocommit(one)))
+                    .or_else(|| refuse_set_values(assignments, text, dialect)),
             )
             .unwrap_or(StatementRole::Session),
             (Kind::Set, _) => StatementRole::Unsupported(setting_refused(
@@ -256,8 +254,8 @@ fn refuse_multiple_statements(text: &str, dialect: Dialect) -> Option<Reason> {
 }
 
 /// Why the first disallowed assignment of a SET is refused; `None` if all are allowed.
-fn refuse_disallowed_setting(assignments: &[Assignment]) -> Option<Reason> {
-    assignments.iter().find_map(|assignment| {
+fn refuse_disallowed_setting<'a>(mut assignments: impl Iterator<Item = &'a Assignment>) -> Option<Reason> {
+    assignments.find_map(|assignment| {
         let name = assignment.name.as_str();
         Some(setting_refused(match assignment.scope {
             Scope::User => return None,
@@ -266,10 +264,6 @@ fn refuse_disallowed_setting(assignments: &[Assignment]) -> Option<Reason> {
                  Set it on every node by hand, or in the servers' configuration."
             ),
             Scope::Session if SessionVariable::named(name).is_some() => return None,
-            Scope::Session if name == "autocommit" => {
-                "Row changes run in transactions of `schema`. Write autocommit in a SET of its own, which is left out."
-                    .to_owned()
-            }
             Scope::Session if name.starts_with("wsrep_") || name == "sql_log_bin" => format!(
                 "SET {name} decides whether statements reach the other nodes. `schema` sets that itself. Leave it out."
             ),

@@ -5,8 +5,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::autocommit::{Autocommit, assignments};
 use crate::ddl::Reason;
-use crate::ddl::ast::{Assignment, Body, Kind, Scope, Statement};
+use crate::ddl::ast::{Assignment, Kind, Scope, Statement};
 use crate::dml::SessionUse;
 use crate::plan::SessionStep;
 use crate::sql::{Dialect, Lexer, TokenKind};
@@ -28,10 +29,7 @@ pub(crate) struct SessionState {
     saved_charsets: BTreeMap<String, Option<String>>,
     /// The migration has chosen an isolation level.
     pub(crate) sets_isolation: bool,
-}
-
-fn assignments(tree: &Statement) -> &[Assignment] {
-    if let Body::Set(assignments) = &tree.body { assignments } else { &[] }
+    pub(crate) autocommit: Autocommit,
 }
 
 /// The target of a SET with one assignment, and the variable or literal that it gets.
@@ -150,7 +148,8 @@ impl SessionState {
     }
 
     /// Marks variables that a row change may set: their values cannot be reproduced in another session.
-    pub(crate) fn mark_computed(&mut self, variables: impl IntoIterator<Item = String>) {
+    pub(crate) fn mark_computed(&mut self, variables: BTreeSet<String>) {
+        self.autocommit.forget(&variables);
         self.computed.extend(variables);
     }
 

@@ -1,6 +1,7 @@
 //! Turns the input texts into analyses, one for each statement. `build` chooses the methods later.
 
 use super::analyzer::StatementAnalyzer;
+use super::autocommit::without_autocommit;
 use super::input::Input;
 use super::named_objects::routine;
 use crate::ddl::ast::Kind;
@@ -195,8 +196,11 @@ fn visit_plan_statements(plan: &Plan, profile: &ServerProfile, mut take: impl Fn
         let followed =
             planned.idle && matches!(planned.effect.kind, Kind::Call | Kind::Compound | Kind::Execute | Kind::Prepare);
         // Leave out the statement's own session step, because the analysis adds it again.
+        let is_own = |sql: &String| {
+            sql == text || without_autocommit(&crate::ddl::parse(text, dialect), text, dialect).as_ref() == Some(sql)
+        };
         let before = match planned.source.steps.split_last() {
-            Some((last, before)) if last.sql == planned.source.sql => before,
+            Some((last, before)) if is_own(&last.sql) => before,
             _ => &planned.source.steps[..],
         };
         take(Input {

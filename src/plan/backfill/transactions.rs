@@ -1,57 +1,114 @@
 //! Row changes in a migration: which statements run in one transaction, and which may run in chunks.
 
+use std::collections::BTreeSet;
+
 use crate::ddl::Reason;
 use crate::ddl::ast::{Body, Kind, Statement};
 use crate::ddl::model::{BaseType, Catalog, Column};
 use crate::dml::{
-    Change, Chunks, MatchedRows, Name, READS_ITSELF, Verb, check_own_reads, grouped_joins, inserts_missing_rows, parts,
-    reads_of_own_children,
+    Change, Chunks, MatchedRows, Name, READS_ITSELF, Verb, change, check_own_reads, grouped_joins,
+    inserts_missing_rows, parts, reads_of_own_children,
 };
 use crate::plan::facts::TableName;
 use crate::plan::{Analysis, Level, Need, Right, StatementRole, When};
 use crate::sql::{Dialect, tokens};
 
-/// The transaction that the statements so far leave open.
+/// The transaction that the statements so far leave open in a session.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Transactions {
-    /// The statement number of the open BEGIN.
-    pub(crate) begun: Option<usize>,
+    /// The transaction of the last statement, if that is a row change within one.
+    pub(crate) of_statement: Option<usize>,
+    /// The statement number of the open BEGIN. While `autocommit` is off, that of the transaction's first row change.
+    begun: Option<usize>,
     /// `autocommit` is off.
     manual: bool,
-    /// The number of the first row change that is not committed yet.
+    /// LOCK TABLES is in force. Only then does UNLOCK TABLES commit.
+    has_locks: bool,
+    /// The number of the first row change that is not committed yet. Those of temporary tables do not count.
     pending: Option<usize>,
+    /// The names of the session's temporary tables.
+    temporary: BTreeSet<String>,
+    /// A temporary table has been created or dropped since that row change. That commits here, and does not on a server.
+    is_divided: bool,
 }
 
+const DIVIDED_BY_TEMPORARY_TABLE: &str = "An ordinary table stands in for each temporary one, so its CREATE or DROP would commit the \
+    earlier row changes of this transaction. Create it before the first of them, and drop it after COMMIT.";
+
 impl Transactions {
-    /// Tracks the effect of statement number `index` on the open transaction.
+    /// Tracks the effect of statement number `index` on the open transaction. Returns why the statement cannot run in it.
     pub(crate) fn follow(
         &mut self,
         tree: &Statement,
         text: &str,
         dialect: Dialect,
-        part: &StatementRole,
+        role: &StatementRole,
         index: usize,
-    ) {
-        let begins = |words: &[&str]| tokens(text, dialect).first().is_some_and(|first| first.is_any(text, words));
-        match (part, tree.kind, &tree.body) {
-            (StatementRole::Rows, ..) if self.manual || self.begun.is_some() => drop(self.pending.get_or_insert(index)),
-            (StatementRole::Change, ..) | (_, Kind::LockTables, _) => (self.begun, self.pending) = (None, None),
-            (_, Kind::UnlockTables, _) if self.begun.is_none() => self.pending = None,
-            (_, Kind::Transaction, _) if begins(&["BEGIN", "START"]) => {
-                (self.begun, self.pending) = (Some(index), None)
-            }
-            (_, Kind::Transaction, _) if begins(&["COMMIT"]) => (self.begun, self.pending) = (None, None),
-            (StatementRole::LeftOut(_), _, Body::Set(assignments)) => {
-                let is_off = |value: &str| {
-                    ["0", "OFF", "FALSE"].iter().any(|off| value.trim_matches('\'').eq_ignore_ascii_case(off))
-                };
-                let was = std::mem::replace(&mut self.manual, assignments.iter().any(|one| is_off(one.value.of(text))));
-                if was && !self.manual {
-                    (self.begun, self.pending) = (None, None);
+    ) -> Option<Reason> {
+        self.of_statement = None;
+        let is_temporary = matches!(&tree.body, Body::CreateTable(it) if it.temporary)
+            || matches!(&tree.body, Body::Drop(it) if it.temporary);
+        match (role, tree.kind) {
+            (StatementRole::Rows, _) if self.manual || self.begun.is_some() => {
+                self.of_statement = Some(*self.begun.get_or_insert(index));
+                if !self.changes_only_temporary_tables(text, dialect) {
+                    self.pending.get_or_insert(index);
+                    return self.is_divided.then(|| Reason::new("temporary-table", DIVIDED_BY_TEMPORARY_TABLE));
                 }
             }
+            (StatementRole::Change, kind) if is_temporary => {
+                for name in tree.objects.iter().map(|it| it.name.value.clone()) {
+                    if kind == Kind::CreateTable {
+                        self.temporary.insert(name)
+                    } else {
+                        self.temporary.remove(&name)
+                    };
+                }
+                self.is_divided = self.pending.is_some();
+                self.begun = (self.begun.is_some() && !self.manual).then_some(index);
+            }
+            (StatementRole::Change, kind) => {
+                self.end();
+                self.temporary
+                    .retain(|name| kind != Kind::DropTable || tree.objects.iter().all(|it| it.name.value != *name));
+            }
+            (_, Kind::UnlockTables) if !self.has_locks => {}
+            (_, kind @ (Kind::LockTables | Kind::UnlockTables)) => {
+                self.end();
+                self.has_locks = kind == Kind::LockTables;
+            }
+            (_, Kind::Transaction) => self.follow_begin_or_end(text, dialect, index),
             _ => {}
         }
+        None
+    }
+
+    fn follow_begin_or_end(&mut self, text: &str, dialect: Dialect, index: usize) {
+        let words = tokens(text, dialect);
+        let starts_with = |any: &[&str]| words.first().is_some_and(|first| first.is_any(text, any));
+        let chains = words.windows(2).any(|two| two[0].is_word(text, "AND") && two[1].is_word(text, "CHAIN"));
+        let begins = starts_with(&["BEGIN", "START"]) || chains;
+        if begins || starts_with(&["COMMIT", "ROLLBACK"]) {
+            self.end();
+            self.has_locks &= !begins;
+            self.begun = (begins && !self.manual).then_some(index);
+        }
+    }
+
+    /// Switching `autocommit` on commits. Setting it to the value that it has does not.
+    pub(crate) fn set_autocommit(&mut self, is_on: bool) {
+        if std::mem::replace(&mut self.manual, !is_on) && is_on {
+            self.end();
+        }
+    }
+
+    fn end(&mut self) {
+        (self.begun, self.pending, self.is_divided) = (None, None, false);
+    }
+
+    fn changes_only_temporary_tables(&self, text: &str, dialect: Dialect) -> bool {
+        let is_temporary = |(_, table): &Name| self.temporary.contains(table);
+        !self.temporary.is_empty() && change(text, dialect).is_some_and(|it| it.changed.iter().all(is_temporary))
     }
 
     /// The first row change that lacks a COMMIT, with the reason for refusing it: the server would roll it back at the end.
@@ -192,6 +249,9 @@ pub(crate) fn group_into_transactions(analyses: &mut [Analysis]) {
             // No chunks inside the user's own transaction: each chunk commits by itself.
             if open.is_some() {
                 rows.parts = None;
+            }
+            if open.is_some_and(|first| first == unit.index) {
+                analysis.backfill.whole.get_or_insert_with(|| "autocommit is off".to_owned());
             }
             last = Some(unit);
         }

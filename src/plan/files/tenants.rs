@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::ddl::ast::{Body, Class, Kind, Scope};
 use crate::dml::SessionUse;
 use crate::migration::{Direction, Text};
+use crate::plan::analyze::autocommit::is_autocommit;
 use crate::plan::check::{Finding, Verdict};
 use crate::plan::facts::TableName;
 use crate::plan::{Plan, StatementRole, role};
@@ -53,10 +54,10 @@ impl Leftovers {
         self.assignments.extend(uses.sets.iter().map(|name| format!("@{} = NULL", quote_name(name))));
         let is_shared = match &tree.body {
             Body::Set(assignments) if role(&tree, text, dialect) == StatementRole::Session => {
-                let settings = assignments.iter().filter(|one| one.scope == Scope::Session);
+                let settings = assignments.iter().filter(|one| one.scope == Scope::Session && !is_autocommit(one));
                 self.assignments.extend(settings.map(|one| login_value_assignment(&one.name)));
                 // A function or a query may give each tenant another value.
-                !text.contains('(')
+                !text.contains('(') && !assignments.iter().any(is_autocommit)
             }
             _ => {
                 let stands_alone =
