@@ -37,6 +37,7 @@ mod verify_rows;
 mod watch;
 
 pub use analyze::analysis::{Analyses, Analysis, DataConcerned, MethodFacts, PartOf, Replacements, RowChangeFacts};
+pub(crate) use analyze::autocommit::without_autocommit;
 pub(crate) use analyze::data_loss::DATA_LOSS;
 pub(crate) use analyze::dependents::{TRIGGER_FAILS, obstacle, warnings};
 pub use analyze::dependents::{dependents, taken};

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::lock_free;
 use crate::cluster::{ClusterError, Connector, Node, Rows, Session, quote_text};
-use crate::plan::side_effect;
+use crate::plan::{side_effect, without_autocommit};
 use crate::sql::{Cursor, Dialect, RESET_CHARSET_SQL, TableName, UNSAFE_CHARSETS, hex_text, tokens};
 use crate::verify::SYSTEM_DATABASES;
 
@@ -66,6 +66,9 @@ pub(super) async fn read_only_statements(
     database: Option<&str>,
     in_block: bool,
 ) -> Result<Result<Vec<String>, String>, ClusterError> {
+    // With autocommit off, the session would keep its metadata locks on the tables that it reads.
+    let rest = without_autocommit(&crate::ddl::parse(sql, dialect), sql, dialect);
+    let sql = rest.as_deref().unwrap_or(sql);
     Ok(match find_side_effect(session, sql, dialect, database).await? {
         Some(does) => Err(does),
         None => lock_free::statements(sql, dialect, in_block).ok_or_else(|| "locks rows".to_owned()),

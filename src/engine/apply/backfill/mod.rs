@@ -391,14 +391,19 @@ async fn run_self_committing(
         open.run_steps_before(cx.pass, statement).await?;
         if at == 0 {
             marks.begin(&mut open.session, None).await?;
-            if statement.rows().is_some_and(|rows| rows.transaction.is_some()) {
-                open.session.query("START TRANSACTION").await?;
+            if let Some(begun) = statement.rows().and_then(|rows| rows.transaction) {
+                // A transaction without BEGIN has autocommit off, so another one follows each COMMIT of the procedure.
+                let start = if begun == statement.index { "SET SESSION autocommit = 0" } else { "START TRANSACTION" };
+                open.session.query(start).await?;
             }
         }
         report_started(&cx.run.reporter, open.session.node(), statement);
         count.add(&open.execute(&statement.execute, needs_session_state(statement)).await?);
     }
     commit(&cx.watcher.fence, &mut open.session).await?;
+    if statements.iter().any(|one| one.rows().is_some_and(|rows| rows.transaction == Some(one.index))) {
+        open.session.query("SET SESSION autocommit = 1").await?;
+    }
     open.save(cx).await?;
     marks.advance(&mut open.session, None, None, count.changed, true).await?;
     Ok(count)
