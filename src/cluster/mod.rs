@@ -19,6 +19,7 @@ mod login;
 mod members;
 mod missing_grant;
 mod programs;
+pub(crate) mod replication_links;
 mod rows;
 mod session;
 mod snapshot;

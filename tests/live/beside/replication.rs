@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use galera_schema::sandbox::workload::Dice;
 use galera_schema::sandbox::{Error, Node, Options, Scoped, Shape};
+use mysql_async::Row;
 use mysql_async::prelude::Queryable;
 use nix::sys::signal::Signal;
 use tokio::task::JoinHandle;
@@ -24,6 +25,7 @@ pub fn tests() -> Vec<Test> {
         test!(Full, outlives_a_dozen_drawn_changes),
         test!(Search, outlives_a_hundred_drawn_changes).within(Duration::from_secs(900)),
         test!(Full, keeps_its_relay_log_and_outlives_a_stop_that_still_waits),
+        test!(Full, stays_stopped_after_a_failover),
         test!(Full, is_started_again_after_a_kill_and_never_ends_silently),
     ]
 }
@@ -68,13 +70,19 @@ impl Replicating {
         self.replica().status("Slaves_running").await.unwrap().as_deref() == Some("1")
     }
 
-    /// Kills a run of `sql` while it has the SQL thread stopped.
-    async fn kill_while_stopped(&self, config: &Path, sql: &str) {
+    /// Holds a run of `sql` while it has the SQL thread stopped.
+    async fn hold_while_stopped(&self, config: &Path, sql: &str) -> Running {
         let mut run = Running::in_step(config, &["apply", "--yes", "-e", sql]);
         while !run.last_event().contains("toi_sent") && self.runs().await {
             assert!(run.next_event());
             until("the run stands", async || run.stands_still()).await;
         }
+        assert!(!self.runs().await);
+        run
+    }
+
+    async fn kill_while_stopped(&self, config: &Path, sql: &str) {
+        let run = self.hold_while_stopped(config, sql).await;
         run.signal(Signal::SIGKILL);
         run.end();
         assert!(!self.runs().await);
@@ -194,6 +202,42 @@ async fn is_started_again_after_a_kill_and_never_ends_silently() -> Result<(), E
     site.ends_equal().await
 }
 
+async fn stays_stopped_after_a_failover() -> Result<(), Error> {
+    let site = Replicating::up(false).await;
+    let (cluster, config, origin) = (&site.cluster, quick_config(&site.cluster), &site.source.nodes()[0]);
+    let fail_over = async |from: &Node, to: &Node| {
+        let mut session = from.connect().await.unwrap();
+        let status: Row = session.query_first("SHOW SLAVE STATUS").await.unwrap().unwrap();
+        session.disconnect().await.unwrap();
+        let [file, offset] =
+            ["Relay_Master_Log_File", "Exec_Master_Log_Pos"].map(|column| status.get::<String, _>(column).unwrap());
+        let position = format!("MASTER_LOG_FILE = '{file}', MASTER_LOG_POS = {offset}, MASTER_USE_GTID = no");
+        to.execute(&change_master(&site.source, origin, &position)).await.unwrap();
+    };
+    let (replica, third) = (site.replica(), &cluster.nodes()[2]);
+    for (column, command) in [("a", "resume"), ("b", "abort"), ("c", "")] {
+        let sql = format!("ALTER TABLE shop.orders ADD {column} INT");
+        let run = site.hold_while_stopped(config.path(), &sql).await;
+        // The I/O thread of n2 goes on, so only the third node shows the failover.
+        fail_over(replica, third).await;
+        if command.is_empty() {
+            run.let_go();
+            assert_eq!(run.end_with_reason().0, 0);
+        } else {
+            run.signal(Signal::SIGKILL);
+            run.end();
+            until("status names it", async || schema(cluster, &["status"]).stdout.contains("has stopped the SQL"))
+                .await;
+            let ended = schema(cluster, &[command, "--yes"]).expect_code(0);
+            assert_says(&ended, &["no run starts it again", "n3 has been set to replicate"]);
+        }
+        assert!(!site.runs().await, "{command}");
+        third.execute("STOP SLAVE").await?;
+        fail_over(third, replica).await;
+    }
+    site.ends_equal().await
+}
+
 async fn keeps_its_relay_log_and_outlives_a_stop_that_still_waits() -> Result<(), Error> {
     let site = Replicating::up(true).await;
     let (cluster, config, replica) = (&site.cluster, quick_config(&site.cluster), site.replica());
@@ -212,7 +256,7 @@ async fn keeps_its_relay_log_and_outlives_a_stop_that_still_waits() -> Result<()
     site.kill_while_stopped(config.path(), "CREATE TABLE shop.third (id INT PRIMARY KEY)").await;
     replica.execute("STOP SLAVE IO_THREAD").await?;
     let caution = "a start can drop the relay log: save that first";
-    until("status names it", async || schema(cluster, &["status"]).stdout.contains("has left replication")).await;
+    until("status names it", async || schema(cluster, &["status"]).stdout.contains("has stopped the SQL")).await;
     assert_says(&schema(cluster, &["status"]), &[caution]);
     assert_says(&schema(cluster, &["resume", "--yes"]).expect_code(6), &[caution]);
     assert!(!site.runs().await);

@@ -109,7 +109,11 @@ async fn clean_up(executor: &mut Executor<'_>, state: &State, ending: &mut Endin
 async fn leave_servers_as_found(cx: &mut Context<'_>, goal: Goal, ending: &mut Ending) {
     ending.left.extend(cx.nodes.restore_servers().await);
     let dead = cx.nodes.describe_dead_replication().await;
-    if ending.outcome == Outcome::Done && goal != Goal::Back && !dead.is_empty() {
+    if ending.outcome == Outcome::Done
+        && goal != Goal::Back
+        && !dead.is_empty()
+        && !Box::pin(cx.nodes.has_replication_moved()).await
+    {
         ending.outcome = Outcome::Resumable;
         ending.text = format!(
             "All statements have run. {} Once it runs again, `schema resume` ends the run. If it is to stay stopped, \

@@ -56,6 +56,8 @@ pub(crate) struct Nodes {
     pub(crate) procedure_cache: ProcedureCache,
     /// The SQL threads that are to be started again.
     stopped_threads: Vec<SqlThread>,
+    /// A sentence on each that stays stopped, because somebody has changed replication meanwhile.
+    threads_left_alone: Vec<String>,
     threads_at_start: Option<replication::ThreadCounts>,
     /// Only a run with triggers has one.
     streaming_watch: Option<StreamingWatch>,
@@ -109,6 +111,7 @@ impl Nodes {
             upkeep: Upkeep::default(),
             procedure_cache: ProcedureCache::default(),
             stopped_threads: Vec::new(),
+            threads_left_alone: Vec::new(),
             threads_at_start: None,
             streaming_watch: None,
             accepted: Vec::new(),
@@ -296,6 +299,7 @@ impl Nodes {
     /// Undoes what was switched off on the servers for the time of DDL. Returns a sentence on each thing that stays off.
     pub(crate) async fn restore_servers(&mut self) -> Vec<String> {
         let mut problems = Box::pin(self.restart_replication(|_| true)).await;
+        problems.append(&mut self.threads_left_alone);
         problems.extend(Box::pin(self.restore_procedure_cache()).await);
         problems
     }

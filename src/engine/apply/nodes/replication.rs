@@ -4,13 +4,15 @@
 //! next start (seen on 10.11.19). In a turn, the thread waits in its commit with the table open, so that the DDL never gets
 //! it. The I/O thread is left running.
 //!
-//! A thread is in the journal before it is stopped, so that the next run starts it if this process dies.
+//! A thread is in the journal before it is stopped, so that the next run starts it if this process dies. No run starts it
+//! once somebody else has changed replication: see [`SqlThread::why_left_alone`].
 
 use std::collections::BTreeMap;
 use std::pin::pin;
 use std::time::Duration;
 
 use super::Nodes;
+use crate::cluster::replication_links::{Link, links};
 use crate::cluster::sql_threads::{self, SqlThread};
 use crate::cluster::{ClusterError, Session};
 use crate::engine::runtime::signals::Stop;
@@ -42,13 +44,7 @@ impl Nodes {
 
     async fn adopt_stopped_threads(&mut self) -> Result<(), ClusterError> {
         let listed = self.in_journal(async |journal| journal.stopped_sql_threads().await).await?;
-        for thread in &listed {
-            if let Some(node) = self.number_of(thread)
-                && thread.is_untouched(self.observer(node).await?).await?
-            {
-                self.stopped_threads.push(thread.clone());
-            }
-        }
+        self.stopped_threads = listed.iter().filter(|thread| self.number_of(thread).is_some()).cloned().collect();
         if self.stopped_threads == listed { Ok(()) } else { self.journal_stopped_threads().await }
     }
 
@@ -80,7 +76,10 @@ impl Nodes {
     }
 
     async fn stop_threads(&mut self, node: usize, threads: Vec<SqlThread>) -> Result<(), ClusterError> {
-        for thread in threads {
+        for mut thread in threads {
+            let links: Vec<Link> = self.links_of_all().await.into_iter().flatten().flatten().collect();
+            thread.note_links(&links, &self.stopped_threads);
+            self.stopped_threads.retain(|it| !it.is_same(&thread));
             self.stopped_threads.push(thread.clone());
             let stopped = async {
                 self.journal_stopped_threads().await?;
@@ -105,14 +104,31 @@ impl Nodes {
         Ok(())
     }
 
-    /// Starts the threads again that were stopped on the nodes for which `is_due` holds. Returns a sentence on each that
-    /// could not be started. It is tried again at the next call.
+    /// Starts the threads again that were stopped on the nodes for which `is_due` holds, or gives them up for good. Returns a
+    /// sentence on each that could not be started. It is tried again at the next call.
     pub(crate) async fn restart_replication(&mut self, is_due: impl Fn(usize) -> bool) -> Vec<String> {
         let (before, mut problems) = (self.stopped_threads.clone(), Vec::new());
-        for thread in &before {
-            let Some(node) = self.number_of(thread).filter(|node| is_due(*node)) else { continue };
-            match async { thread.start(self.observer(node).await?).await }.await {
-                Ok(()) => self.stopped_threads.retain(|it| it != thread),
+        let due = before.iter().filter_map(|thread| Some((self.number_of(thread).filter(|it| is_due(*it))?, thread)));
+        let due = Vec::from_iter(due);
+        if due.is_empty() {
+            return problems;
+        }
+        // All threads are judged by one look, because the run's own starts would count as somebody else's.
+        let seen = self.links_of_all().await;
+        let now: Vec<Link> = seen.iter().flatten().flatten().cloned().collect();
+        for (node, thread) in due {
+            let settled = match (&seen[node], thread.why_left_alone(&now)) {
+                (Err(error), _) => Err(error.to_string()),
+                (_, Some(_)) if thread.runs(&now) => Ok(()),
+                (_, Some(why)) => {
+                    self.threads_left_alone.push(thread.describe_left_alone(&why));
+                    Ok(())
+                }
+                // Also a thread that runs is started: the STOP of a killed process may still be waiting for it.
+                (_, None) => self.start_thread(node, thread).await.map_err(|error| error.to_string()),
+            };
+            match settled {
+                Ok(()) => self.stopped_threads.retain(|it| !it.is_same(thread)),
                 Err(error) => problems.push(format!(
                     "Replication into {} is still stopped. {error} {}",
                     thread.node,
@@ -127,6 +143,19 @@ impl Nodes {
             tracing::info!("The journal still lists an SQL thread as stopped. {error}");
         }
         problems
+    }
+
+    async fn start_thread(&mut self, node: usize, thread: &SqlThread) -> Result<(), ClusterError> {
+        thread.start(self.observer(node).await?).await?;
+        // The node counts this start for its other threads too.
+        self.stopped_threads.iter_mut().filter(|it| it.node == thread.node).for_each(|it| it.starts += 1);
+        Ok(())
+    }
+
+    /// Whether other nodes have taken over: the cluster runs as many SQL threads as at the start.
+    pub(crate) async fn has_replication_moved(&mut self) -> bool {
+        let counts = self.on_all(async |_, observer| sql_threads::count(observer).await).await;
+        counts.into_iter().flatten().sum::<u64>() >= self.threads_at_start.iter().flat_map(BTreeMap::values).sum()
     }
 
     /// A sentence on each node that runs fewer SQL threads than at the start.
@@ -153,6 +182,10 @@ impl Nodes {
             }
         }
         dead
+    }
+
+    async fn links_of_all(&mut self) -> Vec<Result<Vec<Link>, ClusterError>> {
+        self.on_all(async |_, observer| links(observer).await).await
     }
 
     fn number_of(&self, thread: &SqlThread) -> Option<usize> {
