@@ -129,7 +129,7 @@ mod tests {
             ("SET autocommit = 0; ROW; SET autocommit = DEFAULT, unique_checks = 1; ROW", "a-"),
             ("BEGIN; ROW; COMMIT AND CHAIN; ROW; ROW; COMMIT AND NO CHAIN; ROW", "abb-"),
             ("SET autocommit = 0; ROW; ROLLBACK; ROW; COMMIT", "a!b"),
-            ("SET autocommit = 0; CREATE TABLE c (id INT PRIMARY KEY) SELECT id FROM t", "-"),
+            ("SET autocommit = 0; ALTER TABLE t ADD c CHAR(36) DEFAULT (UUID())", "-"),
             ("SET autocommit = 1 - 1", "!"),
             ("SET @a = 0; SELECT COUNT(*) INTO @a FROM t; SET autocommit = @a", "!"),
             ("SET @a = 0; INSERT INTO t (id) VALUES (@a := 1); SET autocommit = @a", "-!"),
