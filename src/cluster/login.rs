@@ -81,6 +81,7 @@ impl Login {
             .max_allowed_packet(Some(MAX_PACKET))
             // Only used to detect when an idle pooled connection is stale, and there is no pool.
             .wait_timeout(Some(0))
+            // A session closes each statement after its use.
             .stmt_cache_size(0)
             // mysql_clear_password, as PAM wants it. It goes only to the node.
             .enable_cleartext_plugin(encryption.proven)

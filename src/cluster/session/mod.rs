@@ -333,7 +333,7 @@ impl Session {
                             let mut sets = Vec::new();
                             let read = match values.clone() {
                                 None => read_sets(conn.query_iter(sql).await, &node, &mut sets).await,
-                                Some(values) => read_sets(conn.exec_iter(sql, values).await, &node, &mut sets).await,
+                                Some(values) => read_prepared(conn, sql, values, &node, &mut sets).await,
                             };
                             read.map(|()| sets)
                         },
@@ -405,6 +405,24 @@ impl Session {
     fn interrupted(&self, why: String) -> ClusterError {
         ClusterError::Interrupted { node: self.node.to_string(), why }
     }
+}
+
+/// Prepares a statement, reads its answer, and closes it, also after an error. This is the only use of the binary protocol, so a
+/// session holds no statement between two queries: `max_prepared_stmt_count` is one limit for the application and for us.
+/// Closing takes no round trip. If this future is dropped, the connection ends, and the statement with it.
+async fn read_prepared(
+    conn: &mut Conn,
+    sql: &str,
+    values: Params,
+    node: &Arc<str>,
+    sets: &mut Vec<Rows>,
+) -> mysql_async::Result<()> {
+    let statement = conn.prep(sql).await?;
+    let read = read_sets(conn.exec_iter(&statement, values).await, node, sets).await;
+    if read.as_ref().is_err_and(mysql_async::Error::is_fatal) {
+        return read;
+    }
+    conn.close(statement).await.and(read)
 }
 
 /// Reads an answer to its end. Statements without rows leave no entry.
