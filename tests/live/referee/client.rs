@@ -12,7 +12,8 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use super::case::Case;
-use super::servers::{DATABASE, Trouble};
+use super::servers::{DATABASE, Trouble, load};
+use crate::support::{PATIENCE, shared, until};
 
 /// A short run must see some statements, and a long one need not see thousands: the pause grows from the first to the
 /// second of these milliseconds.
@@ -87,6 +88,34 @@ fn own_session(case: &Case) -> String {
     case.get("client session").map_or(String::new(), |setting| format!("SET {setting};"))
 }
 
+/// A session for SHOW beside DDL. If DDL aborts a SHOW COLUMNS and the server retries it, the answer has rows and no header. The
+/// driver takes the first byte for the number of columns, and waits for their definitions without end, while the server shows
+/// the session as idle. Without the retry the answer is error 1213. Measured on 10.11.19.
+async fn log_in_to_read(login: Opts) -> Result<Conn, Error> {
+    let mut conn = Conn::new(login).await?;
+    conn.query_drop("SET wsrep_retry_autocommit = 0").await?;
+    Ok(conn)
+}
+
+pub async fn a_read_that_ddl_aborts_gets_an_answer() -> Result<(), Trouble> {
+    // Only the first attempt sleeps, and holds the table meanwhile.
+    const SHOW: &str = "SHOW COLUMNS FROM app.t WHERE (SELECT SLEEP(IF(@slept, 0, @slept := 600)) FROM app.t) = 0 \
+                        AND extra REGEXP 'on update'";
+    const SLEEPS: &str = "SELECT 1 FROM information_schema.processlist WHERE state = 'User sleep'";
+    let cluster = shared().await;
+    let node = &cluster.nodes()[0];
+    let table = "CREATE TABLE t (id INT PRIMARY KEY, updated TIMESTAMP NULL ON UPDATE NOW()) SELECT 1 AS id";
+    load(node, table).await?;
+    let mut conn = log_in_to_read(node.opts()?).await?;
+    let (answer, altered) = tokio::join!(tokio::time::timeout(PATIENCE, conn.query_drop(SHOW)), async {
+        until("the SHOW holds the table", async || node.value(SLEEPS).await.unwrap().is_some()).await;
+        node.execute("ALTER TABLE app.t ADD a INT").await
+    });
+    altered?;
+    assert!(matches!(&answer, Ok(Err(Error::Server(error))) if error.code == 1213), "{answer:?}");
+    Ok(())
+}
+
 struct Client {
     login: Opts,
     habits: Habits,
@@ -157,7 +186,7 @@ impl Client {
     async fn with_whole_row(&self, update: &str) -> Option<String> {
         let (table, rest) = update.strip_prefix("UPDATE ")?.split_once(" SET ")?;
         let (changes, condition) = rest.split_once(" WHERE ")?;
-        let mut conn = Conn::new(self.login.clone()).await.ok()?;
+        let mut conn = log_in_to_read(self.login.clone()).await.ok()?;
         conn.query_drop(&self.session).await.ok()?;
         let computed = format!("SHOW COLUMNS FROM {table} WHERE extra REGEXP 'GENERATED|on update'");
         let computed = conn.query_map(computed, |column: Row| column.get::<String, _>(0)).await;
