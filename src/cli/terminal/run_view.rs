@@ -25,6 +25,9 @@ use crate::run::{Ending, Outcome, Standing};
 /// How long a log without a picture says nothing about something that merely goes on. Seconds.
 const QUIET_LOG_SECONDS: f64 = 10.0;
 
+/// How many lines wait for the end of the picture. A run that waits for days may have a new one every second.
+const MAX_KEPT_LINES: usize = 1_000;
+
 /// Where the words of a line begin, after its time.
 const INDENT: usize = 11;
 
@@ -175,7 +178,7 @@ impl RunView {
     /// Lets a line outlast the picture. Under `migrate` it cannot wait for the end: it belongs among the tool's own lines.
     fn keep(&mut self, line: String) {
         self.kept.push(line);
-        if self.deploy_began.is_some() {
+        if self.deploy_began.is_some() || self.kept.len() >= MAX_KEPT_LINES {
             self.print_kept();
         }
     }
