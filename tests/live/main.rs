@@ -227,7 +227,8 @@ fn main() {
     let left_out = all - tests.len();
     // Real applications and real hosts are installed by processes that take long.
     let is_short = matches!(tier, Some(Tier::Offline | Tier::Quick | Tier::Full | Tier::Long));
-    deadline::watch_children(if is_short { deadline::USUAL } else { 6 * deadline::USUAL });
+    let limit = if is_short { deadline::USUAL } else { 6 * deadline::USUAL };
+    deadline::watch_children(limit + soak::growth::hold_time());
     galera_schema::sandbox::down_all_on_signal().unwrap();
     galera_schema::sandbox::before_each_down(support::incidents::collect);
     std::fs::write(support::times_file(), "").unwrap();

@@ -131,7 +131,7 @@ async fn columns(sandbox: &Sandbox, database: &str, table: &str) -> Result<Strin
 }
 
 /// Reads a command's standard error up to a line with these words, and returns that line. The rest is read and dropped.
-fn line_with(child: &mut Child, words: &str) -> String {
+pub fn line_with(child: &mut Child, words: &str) -> String {
     let mut lines = BufReader::new(child.stderr.take().unwrap()).lines().map_while(Result::ok);
     let line = lines.by_ref().find(|line| line.contains(words)).unwrap_or_else(|| panic!("`{words}` was never said"));
     std::thread::spawn(move || lines.for_each(drop));

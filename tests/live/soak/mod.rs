@@ -6,6 +6,7 @@
 mod change;
 mod clients;
 mod graph;
+pub mod growth;
 mod kinds;
 mod known;
 mod partitioned;
@@ -28,6 +29,7 @@ const PERCENT_WITHOUT_QUESTION: f64 = 95.0;
 
 pub fn tests() -> Vec<Test> {
     let mut tests = known::tests();
+    tests.extend(growth::tests());
     tests.push(test!(Search, clients_alone_do_no_harm));
     tests.push(test!(Search, shop::the_key_of_orders_goes_to_bigint_and_back));
     tests.push(test!(Long, partitioned::an_online_copy_keeps_no_aborted_write));
