@@ -44,6 +44,8 @@ pub(super) enum Intent {
         name: String,
         text: String,
     },
+    /// DEALLOCATE PREPARE name.
+    Deallocate(String),
     /// EXECUTE name.
     Execute(String),
     /// EXECUTE IMMEDIATE text: what gives the text.
@@ -85,6 +87,10 @@ pub(super) fn classify(text: &str, dialect: Dialect) -> Intent {
         Kind::Use => Intent::Use,
         // After SET STATEMENT .. FOR, where there is one.
         Kind::Prepare | Kind::Execute => prepared(text.get(tree.span.start as usize..).unwrap_or(text), dialect),
+        Kind::Deallocate => sql::tokens(text, dialect)
+            .iter()
+            .rfind(|token| token.is_name())
+            .map_or(Intent::Other, |name| Intent::Deallocate(name.unquoted(text, dialect).to_lowercase())),
         Kind::LockTables => Intent::Lock,
         Kind::UnlockTables => Intent::Unlock,
         Kind::Transaction => {
@@ -233,6 +239,10 @@ impl Prepared {
         self.by_name.insert(name, text);
     }
 
+    pub(super) fn forget_named(&mut self, name: &str) {
+        self.by_name.remove(name);
+    }
+
     pub(super) fn named(&self, name: &str) -> Option<PreparedText> {
         self.by_name.get(name).cloned()
     }
@@ -322,6 +332,7 @@ mod tests {
         for (text, expected) in [
             ("PREPARE s FROM @sql", prepare("s", "@sql")),
             ("prepare `S` from 'DROP TABLE t'", prepare("s", "'DROP TABLE t'")),
+            ("DROP PREPARE `S`", Intent::Deallocate("s".to_owned())),
             ("EXECUTE s USING @a", Intent::Execute("s".to_owned())),
             ("EXECUTE IMMEDIATE CONCAT('DROP ', @x) USING 1", Intent::ExecuteText("CONCAT('DROP ', @x)".to_owned())),
             ("PREPARE s FROM CONVERT(@sql USING utf8)", prepare("s", "CONVERT(@sql USING utf8)")),

@@ -47,6 +47,7 @@ impl Sizes {
     }
 
     pub(super) fn keep(&mut self, table: TableName, size: Option<TableSize>) {
+        self.0.retain(|_, known| known.read_at.elapsed() < MAX_AGE);
         self.0.insert(table, Known { size, read_at: Instant::now(), inserted_since: 0 });
     }
 

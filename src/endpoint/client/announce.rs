@@ -22,6 +22,8 @@ use crate::usage::shape_of;
 
 /// How many statements of one shape are announced. The last of them stands for the rest of a loop.
 const ROUNDS_OF_A_LOOP: u8 = 10;
+/// How many shapes a session counts. An application's connection may send new ones for months.
+const MAX_SHAPES: usize = 1_000;
 /// How long a client waits for its turn. The engine may be busy with a change that waits for this client's transaction.
 const TURN_WITHIN: Duration = Duration::from_secs(2);
 
@@ -41,6 +43,10 @@ impl Announcements {
     /// Counts a statement. Returns whether it is announced with its values, or stands for the rest of a loop; `None` in that rest.
     fn count(&mut self, shape: &str) -> Option<bool> {
         if !self.rounds.contains_key(shape) {
+            if self.rounds.len() == MAX_SHAPES {
+                // A shape that is forgotten is only announced again.
+                self.rounds.clear();
+            }
             // What comes after something new must be known to have come after it.
             self.rounds.values_mut().for_each(|rounds| *rounds = (*rounds).min(ROUNDS_OF_A_LOOP - 1));
         }
@@ -181,6 +187,13 @@ impl Client {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn new_shapes_are_announced_and_do_not_pile_up() {
+        let mut announcements = Announcements::default();
+        assert!((0..=MAX_SHAPES).all(|shape| announcements.count(&shape.to_string()) == Some(true)));
+        assert!(announcements.rounds.len() <= MAX_SHAPES);
+    }
 
     #[test]
     fn a_loop_is_announced_for_some_rounds_and_once_more_after_something_new() {

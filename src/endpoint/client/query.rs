@@ -46,6 +46,7 @@ impl Client {
                     | Intent::Call
                     | Intent::Lock
                     | Intent::Prepare { .. }
+                    | Intent::Deallocate(_)
                     | Intent::Execute(_)
                     | Intent::ExecuteText(_)
             )
@@ -210,6 +211,14 @@ impl Client {
                     self.prepared.keep_named(name, PreparedText { text, database });
                 }
                 None
+            }
+            Intent::Deallocate(name) => {
+                // While the node has the statement, its text is needed: it may be DDL.
+                let reply = self.backend.lock().await.forward(&command, Kind::Results).await?;
+                if reply.error.is_none() {
+                    self.prepared.forget_named(&name);
+                }
+                return Ok(reply);
             }
             Intent::Execute(_) | Intent::ExecuteText(_) => executed.and_then(|prepared| {
                 database = prepared.database;
