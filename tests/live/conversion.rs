@@ -1,10 +1,10 @@
-//! The list of conversions that a shadow column or a table copy may make, and the row checks of a changed column, held against a
+//! The list of conversions that a table copy may make, and the row checks of a changed column, held against a
 //! real server with untidy values.
 
 use std::collections::BTreeMap;
 
 use galera_schema::ddl::model::{Applied, Catalog, ColumnType, Table};
-use galera_schema::ddl::rewrite::safe_conversions::{Conversion, conversion, lenient, stored};
+use galera_schema::ddl::rewrite::safe_conversions::{Conversion, conversion, stored};
 use galera_schema::ddl::{ServerProfile, parse};
 use galera_schema::plan::facts::TableName;
 use galera_schema::plan::{Parent, Rows, data_checks, with_row_variables};
@@ -139,14 +139,6 @@ impl Referee {
         self.holds("copied", new, &expected, "INSERT .. SELECT").await
     }
 
-    /// Without a strict mode ALTER TABLE stores what the list says for every row.
-    async fn lenient(&mut self, old: &ColumnType, new: &ColumnType, written: &str) -> Result<(), String> {
-        let Some(value) = lenient(old, new, "c") else { return Ok(()) };
-        let expected = self.values(&value, "old").await?;
-        self.alter("", "TRUE", written).await?;
-        self.holds("altered", new, &expected, "a lenient ALTER TABLE").await
-    }
-
     /// The server refuses each row that a row check names.
     async fn refuses(&mut self, checks: &[String], written: &str) -> Result<(), String> {
         let mut taken = Vec::new();
@@ -200,11 +192,8 @@ async fn the_list_holds_on_a_server() -> Result<(), String> {
             let [old, new] = [applied.before.as_ref(), applied.after.as_ref()]
                 .map(|table| table.unwrap().column("c").unwrap().data_type.clone());
             listed += usize::from(conversion(&old, &new, "c").is_some());
-            let verdicts = [
-                referee.listed(applied.before.as_ref().unwrap(), &new, to).await,
-                referee.lenient(&old, &new, to).await,
-                referee.refuses(&checks, to).await,
-            ];
+            let verdicts =
+                [referee.listed(applied.before.as_ref().unwrap(), &new, to).await, referee.refuses(&checks, to).await];
             wrong.extend(verdicts.into_iter().filter_map(Result::err).map(|why| format!("{from} to {to}: {why}")));
         }
     }

@@ -10,7 +10,7 @@ use crate::cli::terminal::run_view::{Ended, RunFormat, RunView};
 use crate::cluster::Connector;
 use crate::config::{ConnectionArgs, Settings};
 use crate::engine::runtime::control::Control;
-use crate::engine::{self, Signals, Way};
+use crate::engine::{self, Signals, Takeover, Way};
 use crate::failure::{ExitCode, Failure};
 use crate::report;
 use crate::run::{Ending, Outcome, RunKind};
@@ -186,13 +186,10 @@ async fn take_over(
         );
         return Ok(Ended::Idle(text));
     }
-    let (mut signals, terms) = (
-        Signals::listen()?,
-        engine::Takeover { way, gone, agreed: agreed.as_deref(), ignore_window: window.ignore_window },
-    );
+    let mut signals = Signals::listen()?;
+    let terms = Takeover { gone: Some(gone), agreed: agreed.as_deref(), ignore_window: window.ignore_window, answers };
     let watch = view.hang_watch(&connector);
-    let ending =
-        watch.during(engine::take_over_with_answers(terms, answers, &connector, &settings, view, &mut signals)).await?;
+    let ending = watch.during(engine::take_over(way, terms, &connector, &settings, view, &mut signals)).await?;
     Ok(match (ending, stopped) {
         (Some(ending), _) => {
             Ended::Ran(after_ctrl_c(ending, consent, &connector, &settings, view, &mut signals).await?)
@@ -229,7 +226,7 @@ pub(super) async fn after_ctrl_c(
     if !drops {
         return Ok(stopped);
     }
-    Ok(match engine::take_over(Way::Back, &gone, Some(&open.run), connector, settings, view, signals).await? {
+    Ok(match engine::take_over(Way::Back, Takeover::of(&open.run), connector, settings, view, signals).await? {
         // The migration has not run, so the command must not end with 0.
         Some(aborted) if aborted.outcome == Outcome::RolledBack => {
             Ending { outcome: Outcome::Undone, text: stopped.text, ..aborted }

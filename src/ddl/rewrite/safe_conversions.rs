@@ -64,24 +64,6 @@ pub fn conversion(old: &ColumnType, new: &ColumnType, column: &str) -> Option<Co
     Some(Conversion { irregular, ..found })
 }
 
-/// What ALTER TABLE makes of every value, regular or not, where the `sql_mode` is not strict; `None` where that is not known.
-pub fn lenient(old: &ColumnType, new: &ColumnType, column: &str) -> Option<String> {
-    // How a BIGINT UNSIGNED takes negative numbers and very large ones depends on the old type.
-    if !new.base.is_integer() || new.base == T::BigInt && new.unsigned {
-        return None;
-    }
-    let number = match &old.base {
-        base if base.is_integer() => column.to_owned(),
-        // It reads the digits at the beginning, and does not round.
-        base if is_text(base) && !is_wide(old) => {
-            format!("CAST(REGEXP_SUBSTR({column}, '^[[:space:]]*[-+]?[0-9]+') AS DECIMAL(65,0))")
-        }
-        _ => return None,
-    };
-    let (low, high) = new.integer_range();
-    Some(format!("LEAST(GREATEST({number}, {low}), {high})"))
-}
-
 /// An expression whose text differs wherever the stored values of a column do, in every time zone.
 pub fn stored(data_type: &ColumnType, column: &str) -> String {
     match &data_type.base {

@@ -54,7 +54,7 @@ pub async fn apply(
     sink: &mut dyn Listener,
     signals: &mut Signals,
 ) -> Result<Ending, Failure> {
-    apply_for(plan, connector, settings, ToolRequest::default(), None, sink, signals).await
+    apply_paced(plan, settings.pacing.clone(), connector, settings, sink, signals).await
 }
 
 /// Like [`apply`], with a maintenance window, `--hold-before` stops or a throttle.
@@ -69,21 +69,8 @@ pub async fn apply_paced(
     start((plan, pacing), connector, settings, ToolRequest::default(), None, sink, signals).await
 }
 
-/// Like [`apply`], for a client of `schema migrate`. `around` is the enclosing run, which holds the lease.
-pub(super) async fn apply_for(
-    plan: Plan,
-    connector: &Connector,
-    settings: &Settings,
-    request: ToolRequest,
-    around: Option<&mut JournalWriter>,
-    sink: &mut dyn Listener,
-    signals: &mut Signals,
-) -> Result<Ending, Failure> {
-    start((plan, settings.pacing.clone()), connector, settings, request, around, sink, signals).await
-}
-
-/// Takes the lease, journals the plan, and runs it.
-async fn start(
+/// Takes the lease, journals the plan, and runs it. Under `schema migrate`, `around` is the enclosing run, which holds the lease.
+pub(super) async fn start(
     (mut plan, pacing): (Plan, Pacing),
     connector: &Connector,
     settings: &Settings,

@@ -16,9 +16,9 @@ use crate::ddl::ast::Kind;
 use crate::endpoint::run_once::{Answer, Stop, Verdict};
 use crate::endpoint::{Change, Committed, Endpoint, Reply};
 use crate::engine::Signals;
-use crate::engine::apply::apply_for;
 use crate::engine::apply::context::tool_request::{ClientSession, ToolRequest};
 use crate::engine::apply::safeguard::speller;
+use crate::engine::apply::start;
 use crate::engine::planner::{self, Planned, Request};
 use crate::engine::runtime::reporter::{Listener, report_without_run};
 use crate::event::Event;
@@ -402,7 +402,16 @@ impl Migration<'_> {
         let longest_stall = request.longest_stall.clone();
         sink.tool_statement(&plan);
         let around = self.command.as_mut().map(|command| &mut command.writer);
-        let ended = apply_for(plan.clone(), self.connector, self.settings, request, around, sink, signals).await;
+        let ended = start(
+            (plan.clone(), self.settings.pacing.clone()),
+            self.connector,
+            self.settings,
+            request,
+            around,
+            sink,
+            signals,
+        )
+        .await;
         match unreplicated_names(self.connector, endpoint.node(), Some(&tables)).await {
             Ok(names) => endpoint.add_unreplicated_tables(names),
             Err(error) => tracing::warn!("The engines of the changed tables could not be read: {error}"),

@@ -39,8 +39,8 @@ impl Migration<'_> {
         };
         let text = format!("An earlier start has left run {} half-way. It is {how} first.", run.id);
         report_without_run(Event::Hint { node: None, text }, sink);
-        let gone = LostMembers::default();
-        let ended = take_over(way, &gone, Some(&run.id), self.connector, self.settings, sink, signals).await?;
+        let ended =
+            take_over(way, crate::engine::Takeover::of(&run.id), self.connector, self.settings, sink, signals).await?;
         let Some(ending) = ended.filter(|ending| ending.outcome != Outcome::Done) else { return Ok(()) };
         let failure = |text: String| Failure::new(ending.outcome.code(), text);
         if !ending.outcome.is_final() {

@@ -51,7 +51,7 @@ pub(super) struct Entry {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) stall: Option<Stall>,
     /// A schema change that is about to be sent without a run of its own. It has run, unless the next entry says otherwise.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "crate::stored::optional_plan")]
     pub(super) sends: Option<Plan>,
     /// What the tool has sent and read since the last such entry, for the protection of its sources.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -171,8 +171,6 @@ pub struct Planned {
     pub plan: Plan,
     /// The results of the preflight and the other checks made while planning.
     pub findings: Vec<Finding>,
-    /// By statement number: the data loss if it were planned alone. The plan itself ignores losses in objects that it created.
-    pub losses_alone: BTreeMap<usize, Vec<Loss>>,
     /// The server version and settings that the plan assumes.
     pub profile: ServerProfile,
 }
@@ -228,12 +226,7 @@ pub fn plan<'a>(
         secrets::unmask_object_names(request.texts.iter().map(|text| text.name.as_str()).chain(database));
         let Selected { texts, files, findings } = planning.select(request).await?;
         if texts.is_empty() && files.once.is_some() {
-            return Ok(Planned {
-                plan: planning.only_records(files, Vec::new()),
-                findings,
-                losses_alone: BTreeMap::new(),
-                profile: planning.profile,
-            });
+            return Ok(Planned { plan: planning.only_records(files, Vec::new()), findings, profile: planning.profile });
         }
         Analyzer { texts: &texts, way, database, profile: &planning.profile, programs: &[] }
             .check_size()
@@ -251,7 +244,7 @@ pub fn plan<'a>(
         if analyses.statements.is_empty() {
             check_empty_plan_allowed(&texts, way, &analyses.files)?;
             let plan = planning.only_records(PlannedFiles::default(), analyses.files);
-            return Ok(Planned { plan, findings, losses_alone: BTreeMap::new(), profile: planning.profile });
+            return Ok(Planned { plan, findings, profile: planning.profile });
         }
         let anew = |catalog: &mut Catalog| analyze(catalog).map(|analyses| analyses.statements);
         let (unparsed, rehearsed) = tokio::join!(
@@ -335,8 +328,6 @@ fn decide<'a>(
         let mut obstacles = planning.query_rows(&tables, &mut analyses, refused).await;
         planning.find_dependents(&mut tables, &mut analyses, &mut obstacles).await;
         planning.check_nodes(&tables, &mut analyses, &mut obstacles).await?;
-        let losses_alone =
-            analyses.iter().map(|analysis| (analysis.index, analysis.judgement.destroys.clone())).collect();
         let mut staying: Option<Finding> = None;
         loop {
             let mut plan = planning.choose_methods(&tables, analyses.clone(), &obstacles, can_drain).await;
@@ -368,7 +359,7 @@ fn decide<'a>(
                 let verdict = if plan.rolls() { finding.verdict } else { Verdict::Warned };
                 findings.push(Finding { verdict, ..finding });
             }
-            return Ok(Planned { plan, findings, losses_alone, profile: planning.profile.clone() });
+            return Ok(Planned { plan, findings, profile: planning.profile.clone() });
         }
     })
 }

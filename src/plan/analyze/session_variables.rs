@@ -53,7 +53,7 @@ pub(crate) enum Reach {
 /// What becomes of a value if a copy of the table takes the place of the ALTER that reads it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum InCopy {
-    /// It decides nothing about the definition or the rows.
+    /// It decides nothing about the definition or the rows, or the SQL of the copy names it itself.
     Needless,
     /// The run gives it to the copy's session.
     Session,
@@ -61,8 +61,6 @@ pub(crate) enum InCopy {
     Draft,
     /// It says how the statement's text is read. A copy sends that in utf8mb4.
     Charset,
-    /// The triggers would convert values in the zone of each client.
-    Zone,
     /// The copy is refused.
     Lost,
 }
@@ -149,7 +147,7 @@ pub(crate) const SESSION_VARIABLES: &[SessionVariable] = {
         no_ddl("sql_warnings"),
         row("storage_engine",                   R::CreateByDefault,   WRITE_ENGINE,    C::Needless),
         row("system_versioning_alter_history",  R::Alter,             Prefix,          C::Lost),
-        row("time_zone",                        R::AnyDdl,            Reach::Zone,     C::Zone),
+        row("time_zone",                        R::AnyDdl,            Reach::Zone,     C::Needless),
         no_ddl("tmp_memory_table_size"),
         no_ddl("tmp_table_size"),
         no_ddl("transaction_isolation"),

@@ -30,11 +30,12 @@ pub struct RowCopy {
     /// Row checks for values that only ALTER TABLE is known to convert. They run before the backfill, and before the swap.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub irregular: Vec<LateCheck>,
-    /// The query for the row counts and checksums of both tables.
+    /// Only without `proof`: the query for the row counts and checksums of both tables.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     pub checksums: String,
-    /// The columns of `checksums`, in its order.
+    /// The columns that are compared, in the order of their checksums.
     pub compared: Vec<String>,
-    /// How both tables are compared one key range at a time. Without that, `checksums` compares them whole.
+    /// How both tables are compared one key range at a time. Only a stored plan can lack it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proof: Option<RangeProof>,
     /// How rows are copied and compared instead, where `parts` has no unique key.
@@ -85,7 +86,7 @@ impl RowCopy {
         let mode = if values.before.is_clustered_by(sql.key.index) { "LOCK IN SHARE MODE" } else { "FOR UPDATE" };
         let has_timestamp = sql.key.columns.iter().any(|(old, _)| old.data_type.base == BaseType::Timestamp);
         let zone = if has_timestamp { "'+00:00'" } else { &step.zone };
-        let (checksums, compared) = values.checksum_query(&table.quoted(), &shadow.quoted());
+        let compared = Vec::from_iter(values.compared().map(|(old, _)| old.name.clone()));
         let is_untouched = sql.untouched_condition(table, values.before);
         // An ALTER in place leaves values that violate a CHECK, such as '' in a new JSON NOT NULL column. Clients' writes have
         // passed the table's own checks by the time that they are mirrored.
@@ -137,10 +138,10 @@ impl RowCopy {
             backfill,
             lock: (format!("SELECT COUNT(*) FROM {from} WHERE"), mode.to_owned()),
             irregular: values.irregular_value_checks(),
-            checksums,
+            checksums: String::new(),
             compared: match keyless {
                 Some(_) => vec![compared.join(", ")],
-                None => compared.into_iter().map(str::to_owned).collect(),
+                None => compared,
             },
             proof: Some(sql.range_proof(values, &from)),
             keyless,

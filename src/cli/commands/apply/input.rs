@@ -118,9 +118,15 @@ impl<'a> Input<'a> {
         }
         let Some(id) = engine::earlier_attempt(request, connector, settings).await else { return Ok(None) };
         connector.close_kept_sessions().await;
-        let gone = engine::LostMembers::default();
-        engine::take_over(engine::Way::Forward, &gone, Some(&id), connector, settings, view, &mut Signals::listen()?)
-            .await
+        engine::take_over(
+            engine::Way::Forward,
+            engine::Takeover::of(&id),
+            connector,
+            settings,
+            view,
+            &mut Signals::listen()?,
+        )
+        .await
     }
 
     /// Plans the migration, or checks a saved plan against today's. A plan without statements is only recorded.

@@ -42,50 +42,34 @@ use crate::report::track::{RunProgress, Segment, segments};
 use crate::run::{Answer, Ending, Fault, Goal, Outcome, RunKind, RunPlan, RunSummary, Seen, State};
 use crate::stored;
 
-/// Resumes or aborts the run that stopped half-way; `None` if there is none. `agreed` is the id of the run that the user
-/// confirmed, if asked. `Err` means that nothing was changed.
-pub async fn take_over(
-    way: Way,
-    gone: &LostMembers,
-    agreed: Option<&str>,
-    connector: &Connector,
-    settings: &Settings,
-    sink: &mut dyn Listener,
-    signals: &mut Signals,
-) -> Result<Option<Ending>, Failure> {
-    take_over_as(Takeover { way, gone, agreed, ignore_window: false }, connector, settings, sink, signals).await
-}
-
-#[derive(Clone, Copy, Debug)]
-pub struct Takeover<'a> {
-    pub way: Way,
-    pub gone: &'a LostMembers,
+/// How a stopped run is to end.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Takeover<'a> {
+    pub(crate) gone: Option<&'a LostMembers>,
     /// The id of the run that the user confirmed, if they were asked.
-    pub agreed: Option<&'a str>,
+    pub(crate) agreed: Option<&'a str>,
     /// Ignore the run's maintenance window. Its `--hold-before` stops still apply.
-    pub ignore_window: bool,
+    pub(crate) ignore_window: bool,
+    /// The `--accept` codes that answer the question at which the run has stopped.
+    pub(crate) answers: &'a [String],
 }
 
-/// [`take_over`] with all its options.
-pub async fn take_over_as(
-    terms: Takeover<'_>,
+impl<'a> Takeover<'a> {
+    pub(crate) fn of(run: &'a str) -> Self {
+        Self { agreed: Some(run), ..Self::default() }
+    }
+}
+
+/// Resumes or aborts the run that stopped half-way; `None` if there is none. `Err` means that it has not gone on.
+pub(crate) async fn take_over(
+    way: Way,
+    Takeover { gone, agreed, ignore_window, answers }: Takeover<'_>,
     connector: &Connector,
     settings: &Settings,
     sink: &mut dyn Listener,
     signals: &mut Signals,
 ) -> Result<Option<Ending>, Failure> {
-    take_over_with_answers(terms, &[], connector, settings, sink, signals).await
-}
-
-/// [`take_over_as`] with the `--accept` codes that answer the question at which the run has stopped.
-pub(crate) async fn take_over_with_answers(
-    Takeover { way, gone, agreed, ignore_window }: Takeover<'_>,
-    answers: &[String],
-    connector: &Connector,
-    settings: &Settings,
-    sink: &mut dyn Listener,
-    signals: &mut Signals,
-) -> Result<Option<Ending>, Failure> {
+    let gone = &gone.cloned().unwrap_or_default();
     let Some((mut writer, found)) = JournalWriter::take_over(connector, settings, RunKind::Apply).await? else {
         // An open run of another kind is refused, because it has its own resume command.
         refuse_open(connector, settings, |_| false).await?;
@@ -257,8 +241,7 @@ pub(crate) async fn close_corrected(
 ) -> Result<(), Failure> {
     let Some(run) = files.mends.as_deref() else { return Ok(()) };
     connector.close_kept_sessions().await;
-    let (gone, mut signals) = (LostMembers::default(), Signals::listen()?);
-    match take_over(Way::Back, &gone, Some(run), connector, settings, &mut NoSink, &mut signals).await? {
+    match take_over(Way::Back, Takeover::of(run), connector, settings, &mut NoSink, &mut Signals::listen()?).await? {
         Some(Ending { outcome: Outcome::RolledBack, .. }) => Ok(()),
         ending => {
             let why = ending.map_or_else(|| "Somebody else has ended it.".to_owned(), |ending| ending.text);

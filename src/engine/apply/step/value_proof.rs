@@ -76,8 +76,8 @@ impl Mismatch {
     }
 }
 
-/// Compares row counts and the checksums of `columns` between a table and its copy; `None` if equal. `checksums` is the query from
-/// `Values::checksum_query`, and `before` its session setup.
+/// Compares row counts and the checksums of `columns` between a table and its copy; `None` if equal. `checksums` gives a row for each,
+/// and `before` is its session setup.
 pub(crate) async fn compare_copy(
     nodes: &Nodes,
     before: &SessionSetup,

@@ -62,7 +62,7 @@ pub(crate) fn objections(
         let Some(variable) = SessionVariable::named(name) else { return false };
         match variable.in_copy {
             _ if value.eq_ignore_ascii_case("default") || !variable.is_read_by(statement) => true,
-            InCopy::Needless | InCopy::Zone => true,
+            InCopy::Needless => true,
             InCopy::Session => !own,
             InCopy::Draft => !value.contains('@'),
             InCopy::Charset => {

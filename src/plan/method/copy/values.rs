@@ -117,31 +117,6 @@ impl<'t> Values<'t> {
         self.pairs()
             .filter(move |(_, new)| new.generated.is_none() || !new.is_virtual() && self.is_computed_as_before(new))
     }
-
-    /// The query that verifies a copy, and the columns that it compares. It returns a row count and a checksum for each column,
-    /// twice: for what ALTER TABLE would make of `table`, and for `copy`. The two rows must be equal after their first value.
-    /// Each value is hashed together with its row's key.
-    pub(crate) fn checksum_query(self, table: &str, copy: &str) -> (String, Vec<&'t str>) {
-        let (mut names, mut key, mut values) = (Vec::new(), [vec![], vec![]], [vec![], vec![]]);
-        for (old, new) in self.compared() {
-            let quoted = quote(&old.name);
-            let expected = conversion(&old.data_type, &new.data_type, &quoted).map_or(quoted.clone(), |it| it.value);
-            for (side, value) in [expected, stored(&new.data_type, &quote(&new.name))].into_iter().enumerate() {
-                let sum = format!("CRC32({value})");
-                if self.key().any(|(part, _)| part.column == old.id) {
-                    key[side].push(sum.clone());
-                }
-                values[side].push(sum);
-            }
-            names.push(old.name.as_str());
-        }
-        let select = |side: usize, from: &str| {
-            let key = key[side].iter().map(|part| format!("{part}, ")).collect::<String>();
-            let sums = values[side].iter().map(|value| format!(", SUM(CRC32(CONCAT_WS(',', {key}{value})))"));
-            format!("SELECT {side}, COUNT(*){} FROM {from}", sums.collect::<String>())
-        };
-        (format!("{} UNION ALL {} ORDER BY 1", select(0, table), select(1, copy)), names)
-    }
 }
 
 /// Whether a default is a time other than zero.
