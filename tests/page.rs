@@ -6,6 +6,7 @@ use std::path::Path;
 
 use galera_schema::report::page::{Story, page};
 use galera_schema::report::track::{Chunk, Meter, Note, Reading, Stage, Tone};
+use galera_schema::run::{RunKind, RunState};
 use serde_json::{Value, json};
 
 /// When the runs here began.
@@ -192,8 +193,8 @@ fn roll(fails: bool) -> Story {
     Story {
         results: Vec::new(),
         run: "20261130-090000-358ed9".into(),
-        kind: "apply".into(),
-        state: if fails { "stopped" } else { "done" }.into(),
+        kind: RunKind::Apply,
+        state: if fails { RunState::Stopped } else { RunState::Done },
         title: "alter_table app.orders".into(),
         holder: "anna@deploy-1.example.com (process 4711)".into(),
         cluster: "cluster `shop` (10.0.0.1:3306, 10.0.0.2:3306, 10.0.0.3:3306)".into(),
@@ -270,17 +271,19 @@ fn a_failure_that_is_over_is_not_where_it_stopped() {
 
 #[test]
 fn the_next_command_is_that_of_the_kind_of_run() {
-    for (kind, next) in
-        [("apply", "schema resume"), ("upgrade", "schema upgrade resume"), ("balancer-check", "schema balancer check")]
-    {
-        let story = Story { kind: kind.into(), state: "stopped".into(), ..Story::default() };
+    for (kind, next) in [
+        (RunKind::Apply, "schema resume"),
+        (RunKind::Upgrade, "schema upgrade resume"),
+        (RunKind::BalancerCheck, "schema balancer check"),
+    ] {
+        let story = Story { kind, state: RunState::Stopped, ..Story::default() };
         assert!(page(&story).contains(&format!("<pre class=\"command\">{next}</pre>")), "{kind}");
     }
 }
 
 #[test]
 fn a_migration_tool_that_was_killed_is_started_again() {
-    let story = Story { kind: "migrate".into(), state: "cut_off".into(), ..Story::default() };
+    let story = Story { kind: RunKind::Migrate, state: RunState::CutOff, ..Story::default() };
     let html = page(&story);
     assert!(html.contains("Cut off") && html.contains("schema migrate -- COMMAND</pre>"));
 }
@@ -324,8 +327,8 @@ fn upgrade() -> Story {
     Story {
         results: Vec::new(),
         run: "20261130-090000-358ed9".into(),
-        kind: "upgrade".into(),
-        state: "stopped".into(),
+        kind: RunKind::Upgrade,
+        state: RunState::Stopped,
         plan: json!({
             "v": 1, "direction": "forward", "target": { "text": "10.11.19", "version": "10.11.19" },
             "nodes": [node("n1"), node("n2"), node("n3")], "checks": [], "way_back": "The old packages are still offered.",
@@ -357,7 +360,7 @@ fn an_upgrade_has_its_nodes_and_versions_on_the_page() {
 #[test]
 fn a_migration_tool_that_failed_is_not_done() {
     let summary = json!({ "exit_code": 1, "text": "The command ended with exit code 1." });
-    let story = Story { kind: "migrate".into(), state: "failed".into(), summary, ..Story::default() };
+    let story = Story { kind: RunKind::Migrate, state: RunState::Failed, summary, ..Story::default() };
     let html = page(&story);
     assert!(html.contains("<span class=\"pill bad\">Failed</span>") && html.contains("exit code 1"), "{html}");
 }
@@ -367,7 +370,7 @@ fn a_migration_tool_that_failed_is_not_done() {
 fn every_run_has_a_page() {
     let mut old = roll(false);
     old.chunks.clear();
-    let bare = Story { run: "r".into(), kind: "upgrade".into(), state: "running".into(), ..Story::default() };
+    let bare = Story { run: "r".into(), kind: RunKind::Upgrade, state: RunState::Running, ..Story::default() };
     for story in [old, bare, Story::default()] {
         let html = page(&story);
         assert!(html.contains("</html>") && !html.contains("NaN") && !html.contains("inf%"), "{html}");

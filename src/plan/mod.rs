@@ -74,8 +74,6 @@ pub(crate) use method::advice::drop_refused_advice;
 pub use method::alternatives::alternatives;
 pub use method::connections::Connections;
 pub(crate) use method::connections::Hang;
-pub(crate) use method::copy::shape;
-pub(crate) use method::copy::values::Values;
 pub(crate) use method::decide::ROLL_UNSAFE;
 pub(crate) use method::decide::WRITE_STALL;
 pub use method::decide::{Decision, Question, Rolling, decide};
@@ -109,6 +107,7 @@ pub(crate) use seal::seal_of;
 pub use shadow_table::inflow::Inflow;
 pub use shadow_table::revertible_swap::{OldTable, RevertibleSwap, SwapBack, SwapId};
 pub(crate) use shadow_table::swaps::FOREIGN_KEY_GAP;
+pub(crate) use shadow_table::values::{Values, shape};
 pub use shadow_table::{
     AlterStep, KeyNames, KeyStage, Keyless, LateIndexes, Link, Mirror, RangeProof, RowCopy, ShadowLink, ShadowTable,
     with_row_variables,

@@ -10,7 +10,7 @@ use crate::cluster::journal::RunRow;
 use crate::endpoint::Seen;
 use crate::engine::apply::lifecycle::footprint::refusal_to_resume;
 use crate::engine::runtime::reporter::{Listener, report_without_run};
-use crate::engine::{LostMembers, Signals, Way, take_over};
+use crate::engine::{Signals, Way, take_over};
 use crate::event::Event;
 use crate::failure::Failure;
 use crate::plan::files::footprint::RunFootprint;

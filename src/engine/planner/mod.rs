@@ -41,7 +41,6 @@ pub use stand_in::StandIn;
 pub(super) use tables::sizes_of;
 pub(crate) use writer::find_writer;
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use files::Selected;
@@ -54,7 +53,6 @@ use tables::KnownTables;
 
 use crate::cluster::Connector;
 use crate::config::Settings;
-use crate::ddl::Loss;
 use crate::ddl::ServerProfile;
 use crate::ddl::model::Catalog;
 use crate::failure::Failure;

@@ -26,7 +26,6 @@
 pub(crate) mod advice;
 pub(crate) mod alternatives;
 pub(crate) mod connections;
-pub(crate) mod copy;
 pub(crate) mod decide;
 pub(crate) mod guard_triggers;
 pub(crate) mod passes;

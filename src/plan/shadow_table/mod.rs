@@ -21,9 +21,11 @@ mod row_key;
 mod row_sql;
 mod row_variables;
 mod rows;
+mod session;
 mod step;
 pub(super) mod steps;
 pub(super) mod swaps;
+pub(in crate::plan) mod values;
 
 use std::collections::BTreeSet;
 
@@ -42,8 +44,8 @@ pub(crate) use rows::idle_without_shadow;
 pub use rows::{Mirror, RowCopy};
 pub use step::AlterStep;
 
-use super::method::copy::shape;
-use super::method::copy::values::Values;
+use values::{Values, shape};
+
 use super::method::temporary_names::{OLD_TABLE_PREFIX, SHADOW_TABLE_PREFIX, SWAP_BACK_TAG};
 use crate::ddl::model::{ColumnDefault, same_name};
 use crate::dml::Chunks;

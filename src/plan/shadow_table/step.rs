@@ -7,9 +7,8 @@ use crate::ddl::ast::{AlterTable, Body, Operation, Statement};
 use crate::ddl::model::{Applied, Key, Table, same_name};
 use crate::ddl::{Algorithm, Judgement, ServerProfile, key_definition, parse};
 use crate::plan::facts::TableName;
-use crate::plan::method::copy::OWN_DOCUMENT_IDS;
-use crate::plan::method::copy::session::{draft_prefix, objections as session_objections, time_zone};
-use crate::plan::method::copy::values::Values;
+use crate::plan::shadow_table::session::{draft_prefix, objections as session_objections, time_zone};
+use crate::plan::shadow_table::values::Values;
 use crate::sql::{Dialect, quote_name};
 use crate::text::thousands;
 
@@ -137,7 +136,7 @@ fn table_objection(before: &Table, after: &Table) -> Option<&'static str> {
     } else if any(|table| table.versioning.is_some() || !table.periods.is_empty()) {
         "A copy does not keep a table's history."
     } else if after.numbers_its_documents() {
-        OWN_DOCUMENT_IDS
+        "InnoDB takes the values of FTS_DOC_ID only in rising order, and a copy writes old rows after clients' new ones."
     } else {
         return None;
     })

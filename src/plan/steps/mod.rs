@@ -31,7 +31,7 @@ pub(crate) enum PassStep<'p> {
     CloseWindow,
     Unguard,
     ChangeRows(&'p PlannedStatement),
-    /// A copy of tables or columns is begun. For shadow tables, [`Self::Copy`] follows.
+    /// A copy is begun, and [`Self::Copy`] follows.
     Fill,
     Copy(CopyStep<'p>),
     /// The copy takes the original's place on all nodes at once.
@@ -117,7 +117,6 @@ impl Plan {
             tables.extend(statement.watches.iter().map(|watch| watch.table.clone()));
             tables.extend(statement.guards().into_iter().flat_map(|it| it.tables_with_triggers(self.dialect())));
             tables.extend(statement.shadow_tables().iter().map(|it| it.table.clone()));
-            tables.extend(statement.table().filter(|_| statement.method().swaps()));
         }
         tables
     }

@@ -106,19 +106,22 @@ impl Beside<'_> {
 
     /// `None` where the node has nothing beside the table.
     async fn is_swapped(&self, session: &mut Session) -> Result<Option<bool>, ClusterError> {
-        let (list, name, filter, names) = match self {
-            Self::Table { new, old } => ("tables", "table_name", (new, String::new()), [&new.table, &old.table]),
-            Self::Column(HiddenColumn { table, column, hidden, .. }) => {
-                let filter = format!("AND table_name = {} ORDER BY ordinal_position", quote_text(&table.table));
-                ("columns", "column_name", (table, filter), [column, hidden])
-            }
+        let (table, names) = match self {
+            Self::Table { new, old } => (new, [&new.table, &old.table]),
+            Self::Column(HiddenColumn { table, column, hidden, .. }) => (table, [column, hidden]),
         };
-        let (database, [first, second]) = (quote_text(&filter.0.database), names.map(|name| quote_text(name)));
-        let sql = format!(
-            "SELECT {name} = {second} FROM information_schema.{list} WHERE table_schema = {database} AND {name} IN \
-             ({first}, {second}) {}",
-            filter.1
-        );
+        let [database, name, first, second] =
+            [&table.database, &table.table, names[0], names[1]].map(|it| quote_text(it));
+        let sql = match self {
+            Self::Table { .. } => format!(
+                "SELECT table_name = {second} FROM information_schema.tables WHERE table_schema = {database} AND \
+                 table_name IN ({first}, {second})"
+            ),
+            Self::Column(_) => format!(
+                "SELECT column_name = {second} FROM information_schema.columns WHERE table_schema = {database} AND \
+                 table_name = {name} AND column_name IN ({first}, {second}) ORDER BY ordinal_position"
+            ),
+        };
         let found: Vec<bool> = session.query(&sql).await?.column()?;
         match (self, &found[..]) {
             (Self::Table { .. }, []) | (Self::Column(_), [false]) => Ok(None),

@@ -17,7 +17,9 @@ use crate::engine::apply::backfill::table_copy::Copier;
 use crate::engine::apply::context::Context;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::step::old_snapshots;
-use crate::engine::apply::step::value_proof::{Mismatch, compare_copy, refuse_follower, rows_in_the_way};
+use crate::engine::apply::step::value_proof::{
+    Mismatch, ask_all_rows, compare_copy, describe_found_rows, refuse_follower,
+};
 use crate::engine::runtime::reporter::Reporter;
 use crate::engine::shadow_table::sequence::Halt;
 use crate::event::ScanKind;
@@ -168,10 +170,15 @@ impl ShadowTableDriver<'_> {
                 reporter.hint("Counting the rows of both tables.");
                 Ok(compare_copy(nodes, &setup, &sql, &[""; 0]).await?)
             }
-            None => match rows_in_the_way(nodes, &setup, &rows.irregular).await? {
-                Some(found) => Err(halt_for_row_fix(&found)),
-                None => Ok(compare_copy(nodes, &setup, &rows.checksums, &rows.compared).await?),
-            },
+            None => {
+                for check in &rows.irregular {
+                    let found = ask_all_rows(nodes, &setup, &check.sql).await?;
+                    if !found.is_empty() {
+                        return Err(halt_for_row_fix(&describe_found_rows(check, &found)));
+                    }
+                }
+                Ok(compare_copy(nodes, &setup, &rows.checksums, &rows.compared).await?)
+            }
         }
     }
 

@@ -14,25 +14,10 @@ use crate::sql::SessionSetup;
 /// The timeout of a full-table check query. It is all but unlimited, because hours of copying depend on the answer.
 pub(crate) const PROVE_WITHIN: Duration = Duration::from_secs(24 * 3600);
 
-/// The refusal to start a copy because of the rows that [`rows_in_the_way`] has found.
+/// The refusal to start a copy because of the rows that a check has found.
 pub(crate) fn copy_refusal(found: &str) -> Fault {
     let text = format!("The statement was not begun. Fix its rows, or apply it with `--method toi`. {found}");
     Fault::new(FaultKind::Refused, text)
-}
-
-/// Runs row checks, and describes the rows found by the first one that finds any. `before` sets up the session.
-pub(crate) async fn rows_in_the_way(
-    nodes: &Nodes,
-    before: &SessionSetup,
-    checks: impl IntoIterator<Item = &LateCheck>,
-) -> Result<Option<String>, ClusterError> {
-    for check in checks {
-        let rows = ask_all_rows(nodes, before, &check.sql).await?;
-        if !rows.is_empty() {
-            return Ok(Some(describe_found_rows(check, &rows)));
-        }
-    }
-    Ok(None)
 }
 
 /// A sentence on the `rows` that a check has found.

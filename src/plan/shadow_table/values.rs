@@ -1,7 +1,7 @@
 //! The values of a table copy: which columns are copied, and the proof that they are what ALTER TABLE stores.
 
-use crate::ddl::model::{BaseType, Column, ColumnDefault, ColumnId, KeyPart, Table};
-use crate::ddl::rewrite::safe_conversions::{conversion, depends_on_zone, stored};
+use crate::ddl::model::{BaseType, Column, ColumnDefault, ColumnId, Table};
+use crate::ddl::rewrite::safe_conversions::{conversion, depends_on_zone};
 use crate::plan::LateCheck;
 use crate::plan::row_checks::late_check_where;
 use crate::sql::quote_name as quote;
@@ -11,11 +11,6 @@ use crate::sql::quote_name as quote;
 pub(crate) struct Values<'t> {
     pub(crate) before: &'t Table,
     pub(crate) after: &'t Table,
-}
-
-/// The description of a row check for values that a copy might convert differently from ALTER TABLE.
-pub(crate) fn irregular_values(column: &str) -> String {
-    format!("values of `{column}` that only ALTER TABLE itself is known to convert or refuse")
 }
 
 impl<'t> Values<'t> {
@@ -54,12 +49,6 @@ impl<'t> Values<'t> {
         self.after.columns.iter().find(|new| new.auto_increment && self.before.column_by_id(new.id).is_none())
     }
 
-    /// The columns of the clustered key.
-    pub(in crate::plan) fn key(self) -> impl Iterator<Item = (&'t KeyPart, &'t Column)> {
-        let parts = self.before.clustered_key().into_iter().flat_map(|key| &key.parts);
-        parts.filter_map(move |part| Some((part, self.before.column_by_id(part.column)?)))
-    }
-
     /// Whether the time zone of the copying session decides on a value of the copy, or on its definition.
     pub(crate) fn depend_on_zone(self) -> bool {
         let is_timestamp = |column: &Column| column.data_type.base == BaseType::Timestamp;
@@ -85,7 +74,10 @@ impl<'t> Values<'t> {
             let mut ask =
                 |what: String, condition: &str| checks.push(late_check_where(self.before, name, what, condition));
             if let Some(condition) = conversion(&old.data_type, &new.data_type, &quoted).and_then(|it| it.irregular) {
-                ask(irregular_values(name), &condition);
+                ask(
+                    format!("values of `{name}` that only ALTER TABLE itself is known to convert or refuse"),
+                    &condition,
+                );
             }
             if new.auto_increment && !old.auto_increment {
                 let what = format!("rows with 0 or NULL in `{name}`, to which ALTER TABLE gives another number");
@@ -117,6 +109,26 @@ impl<'t> Values<'t> {
         self.pairs()
             .filter(move |(_, new)| new.generated.is_none() || !new.is_virtual() && self.is_computed_as_before(new))
     }
+}
+
+/// A table's columns and keys as comparable lines: only what matters to rows, and nothing that depends on how it was written.
+pub(crate) fn shape(table: &Table) -> Vec<String> {
+    // SHOW CREATE TABLE prints a member's characters of four bytes as `?`.
+    let columns = table.columns.iter().enumerate().map(|(at, column)| {
+        format!("column {} `{}` {}", at + 1, column.name.to_lowercase(), column.data_type)
+            .replace(|char: char| char.len_utf8() == 4, "?")
+            + if column.nullable { "" } else { " NOT NULL" }
+            + if column.generated.is_some() { " generated" } else { "" }
+    });
+    let keys = table.keys.iter().map(|key| {
+        let columns: Vec<String> = key
+            .parts
+            .iter()
+            .map(|part| table.column_by_id(part.column).map_or_else(String::new, |column| column.name.to_lowercase()))
+            .collect();
+        format!("key {:?} `{}` ({})", key.kind, key.name.to_lowercase(), columns.join(", "))
+    });
+    columns.chain(keys).collect()
 }
 
 /// Whether a default is a time other than zero.
