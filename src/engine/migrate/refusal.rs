@@ -33,14 +33,14 @@ const ER_UNKNOWN_ERROR: Number = (1105, "HY000");
 #[derive(Debug)]
 pub(super) struct ClientError {
     pub(super) code: u16,
-    state: String,
+    state: Box<str>,
     pub(super) failure: Failure,
     /// Decides how the refusal is journalled for the tool's next attempt.
     pub(super) kind: RefusalKind,
     /// The server would have rejected the statement too, so a tool may be right to go on.
     is_servers: bool,
     /// The command that runs the statement without the tool.
-    pub(super) apply_command: Option<String>,
+    pub(super) apply_command: Option<Box<str>>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,14 +63,7 @@ impl From<Failure> for ClientError {
 
 impl ClientError {
     pub(super) fn new((code, state): Number, failure: Failure) -> Self {
-        Self {
-            code,
-            state: state.to_owned(),
-            failure,
-            kind: RefusalKind::Other,
-            is_servers: false,
-            apply_command: None,
-        }
+        Self { code, state: state.into(), failure, kind: RefusalKind::Other, is_servers: false, apply_command: None }
     }
 
     /// An error that the plain client would have got too.
@@ -98,7 +91,11 @@ impl ClientError {
             text
         };
         let reply = Reply::refusal(self.code, &self.state, &format!("{text}{next}"));
-        if self.is_servers { reply } else { reply.marked_own(self.failure.clone(), self.apply_command.clone()) }
+        if self.is_servers {
+            reply
+        } else {
+            reply.marked_own(self.failure.clone(), self.apply_command.as_deref().map(String::from))
+        }
     }
 }
 
@@ -221,10 +218,10 @@ fn statement_options(sql: &str, database: Option<&str>) -> String {
 }
 
 /// The command that runs `script` with the question answered. `None` if that answer is a risk, or if a secret would be masked.
-pub(super) fn apply_command(question: &Question, script: &str, database: Option<&str>) -> Option<String> {
+pub(super) fn apply_command(question: &Question, script: &str, database: Option<&str>) -> Option<Box<str>> {
     let codes = Vec::from_iter(question.conditions.iter().map(|(code, _)| code.as_str())).join(",");
     (!question.risks_outage() && without_secrets(script) == script)
-        .then(|| format!("schema apply --accept {codes}{}", statement_options(script, database)))
+        .then(|| format!("schema apply --accept {codes}{}", statement_options(script, database)).into())
 }
 
 /// The server's answer to a statement that a run has sent in the client's session. The run adds ALGORITHM and LOCK, limits the
@@ -312,7 +309,7 @@ pub(super) fn incomplete_run_error(ending: Ending, of_rows: bool) -> ClientError
         // These classes are about the rows: truncation, a wrong value, a constraint, and a trigger's SIGNAL. Any other error may
         // come of the run's account, or of its method.
         error.is_servers = ending.outcome.is_final() && ["01", "22", "23", "45"].iter().any(|it| state.starts_with(it));
-        (error.code, error.state) = (code, state);
+        (error.code, error.state) = (code, state.into());
     }
     if values_differ {
         error.kind = RefusalKind::ValuesDiffer;

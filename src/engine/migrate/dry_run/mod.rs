@@ -116,7 +116,8 @@ impl<'a> DryRun<'a> {
             }
             Request::Announce(announcement, turn) => {
                 let client = turn.begin();
-                served = self.hear(announcement).await.map(|reply| drop(client.map(|client| client.send(reply))));
+                served =
+                    self.hear(announcement).await.map(|reply| client.map_or((), |client| drop(client.send(reply))));
             }
             Request::Wrote(writes, _client) => self.sources.note_writes(&writes),
             Request::Commits(..)
