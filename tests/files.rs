@@ -199,11 +199,12 @@ fn a_note_on_the_way_back_leaves_no_statement_out() {
     for note in [
         "-- Rollback:\n-- ALTER TABLE t DROP a;\n\n-- Step 2",
         "-- Rollback:\r\n-- ALTER TABLE t DROP a;\r\n\r",
-        "--DOWN\n--DROP TABLE t; -- and its rows\n-- Step 2",
+        "--UNDO\n--DROP TABLE t; -- and its rows\n-- Step 2",
         "-- ==== Undo ====\n\n-- By hand:\n# DELETE FROM t\n#   WHERE a = 1;\n",
         "-- Revert script\n/*\nDROP TABLE t;\n*/",
         "-- Rollback plan\n-- DROP TABLE t;\n",
         "-- Rollback: DROP TABLE t;",
+        "-- Upgrade script\n-- Rollback:\n-- DROP TABLE t;\n",
     ] {
         let dir = folder(&[("m.sql", &format!("DO 1;\n{note}\nDO 2;\n{note}\nDO 3;\n-- Rollback:\n-- none\n"))]);
         assert_eq!(statements(&plan(dir.path(), "m.sql")), ["DO 1", "DO 2", "DO 3"], "{note}");
@@ -213,13 +214,22 @@ fn a_note_on_the_way_back_leaves_no_statement_out() {
 }
 
 #[test]
+fn a_heading_is_an_up_mark_only_for_a_downgrade() {
+    let file = |down: &str| folder(&[("m.sql", &format!("-- Upgrade script\nDO 1;\n{down}\nDO 2;\n"))]);
+    assert_eq!(statements(&plan(file("-- Downgrade").path(), "m.sql")), ["DO 1"]);
+    assert_eq!(schema(file("-- Rollback:").path(), &format!("{PLAN} m.sql")).0, 2);
+}
+
+#[test]
 fn a_down_mark_without_an_up_mark_needs_the_name_of_its_framework() {
     for (mark, framework) in [
         ("-- Rollback:", "comments"),
         ("-- DOWN\n-- Drop the table\n", "comments"),
         ("-- Undo\n-- DROP INDEX i ON t;", "comments"),
         ("-- Down\n-- Rollback:\n-- DROP INDEX i ON t;", "comments"),
-        ("-- Upgrade script\n-- Rollback:\n-- DROP TABLE t;\n", "comments"),
+        ("-- Upgrade script\n-- Rollback:\n-- Restore the backup.\n", "comments"),
+        ("-- Up\n-- Rollback:\n-- Restore the backup.\n", "comments"),
+        ("-- DOWN\n-- DROP TABLE t;\n-- only the rows:", "comments"),
         ("-- +tool down", "comments"),
         ("-- migrate:down", "dbmate"),
     ] {

@@ -95,12 +95,20 @@ impl Layout {
     ) -> (Vec<Section>, bool) {
         let is_marked = self.turns.iter().filter(|(_, turn)| matches!(turn, Turn::Own(_))).count() > 1;
         let turns = self.turns_that_count(text, code, dialect);
-        let has_up = turns.iter().any(|(line, turn, _)| match turn {
-            Turn::Own(section) => section.direction == Direction::Up && !line.is_empty(),
-            other => matches!(other, Turn::Words(Direction::Up)),
-        });
+        let says = |line: &Range<usize>, word: &str| text[line.clone()].to_ascii_lowercase().contains(word);
+        // `-- Upgrade script` is a file's heading, unless a downgrade answers it. And an up mark has statements of its own.
+        let has_up_for = |down: &Range<usize>| {
+            turns.iter().any(|(up, turn, comments)| match turn {
+                Turn::Own(section) => section.direction == Direction::Up && !up.is_empty(),
+                Turn::Words(Direction::Up) => {
+                    (!says(up, "upgrade") || says(down, "downgrade"))
+                        && !(up.start..up.start + comments.len()).contains(&down.start)
+                }
+                _ => false,
+            })
+        };
         let (mut sections, mut by_words) = (Vec::<Section>::new(), false);
-        for (line, turn, comments) in turns {
+        for &(line, turn, comments) in &turns {
             let (direction, repeats) =
                 sections.last().map_or((Direction::Up, false), |now| (now.direction, now.repeats));
             let next = |direction, doubt| Section { start: line.start, direction, repeats, doubt };
@@ -109,13 +117,13 @@ impl Layout {
             sections.push(match turn {
                 Turn::Own(section) => section.clone(),
                 Turn::Foreign(other) if *other != direction => doubt(*other, Cause::Text, CONFLICTING_FRAMEWORK_MARK),
-                Turn::Words(Direction::Down) if is_guess => match (has_up, is_note(comments, dialect)) {
-                    (false, true) => continue,
+                Turn::Words(Direction::Down) if is_guess => match (has_up_for(line), is_note(comments, dialect)) {
+                    // "Down" heads a section, whose first statement may only be commented out.
+                    (false, true) if !says(line, "down") => continue,
                     (true, false) => {
                         by_words = true;
                         next(Direction::Down, None)
                     }
-                    // A heading such as `-- Upgrade script` reads as an up mark, so a note below it stays in doubt.
                     _ => doubt(direction, Cause::Text, POSSIBLE_DOWN_MARK),
                 },
                 Turn::Words(other) => {
