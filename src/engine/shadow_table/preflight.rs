@@ -114,9 +114,6 @@ pub(crate) fn warn(plan: &mut Plan, nodes: &[NodeObservation], account: Option<&
 
 /// Why the account cannot make a shadow table on this node, or why its triggers would miss writes.
 fn why_unusable_on_node(shadow: &ShadowTable, connected: &BTreeSet<TableName>, facts: &NodeFacts) -> Option<String> {
-    if let Some(reason) = TableGuards::objection(&shadow.table, facts) {
-        return Some(format!("It needs triggers. {}", reason.text));
-    }
     let beside = ["ALTER", "CREATE", "DELETE", "DROP", "INSERT", "SELECT", "TRIGGER", "UPDATE"];
     let mut needed = beside.map(|privilege| (privilege, Level::Database(shadow.table.database.clone()))).to_vec();
     needed.extend(shadow.children.iter().map(|child| ("ALTER", Level::Table(child.clone()))));
@@ -130,5 +127,8 @@ fn why_unusable_on_node(shadow: &ShadowTable, connected: &BTreeSet<TableName>, f
     needed.extend(facts.is_on("log_bin").then_some(("BINLOG ADMIN", Level::Everything)));
     needed.retain(|(privilege, on)| !has_privilege(facts, privilege, on));
     let missing = Vec::from_iter(needed.iter().map(|(privilege, on)| format!("{privilege} ON {on}")));
-    (!missing.is_empty()).then(|| format!("The account lacks {}.", missing.join(", ")))
+    if !missing.is_empty() {
+        return Some(format!("The account lacks {}.", missing.join(", ")));
+    }
+    TableGuards::objection(&shadow.table, facts).map(|reason| format!("It needs triggers. {}", reason.text))
 }

@@ -77,8 +77,9 @@ async fn plan_alone(cx: &Context<'_>, statement: &PlannedStatement, settings: &S
         (earlier.idle, earlier.effect.kind, earlier.source.sql) = (true, Kind::Compound, "DO 0".to_owned());
     }
     alone.files = Default::default();
-    // The later statements were planned without a kept old table.
-    let settings = Settings { policy: Policy { keep_old: None, ..settings.policy.clone() }, ..settings.clone() };
+    // The run keeps its limits, but the user may have allowed a method since. Later statements know of no kept old table.
+    let policy = Policy { forbid: settings.policy.forbid.clone(), keep_old: None, ..alone.policy.clone() };
+    let settings = Settings { policy, ..settings.clone() };
     let Planned { plan, findings, .. } =
         planner::recheck(&cx.nodes.connector, &settings, &alone, &[]).await.map_err(|failure| failure.to_string())?;
     if let Some(refused) = plan.refused().next() {
