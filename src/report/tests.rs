@@ -136,8 +136,8 @@ fn the_status_at_80_columns() {
     let all = nodes.iter().map(|node| (node.node.clone(), serves.clone())).collect();
     let run = OpenRun {
         run: "20261226-020425-2c6a48".into(),
-        kind: "apply".into(),
-        state: "stopped".into(),
+        kind: run::RunKind::Apply,
+        state: run::RunState::Stopped,
         title: "ALTER TABLE shop.orders (7 statements), CREATE INDEX shop.orders".into(),
         holder: "anna@deploy-1 (process 4)".into(),
         started: "2026-12-26 02:04:25.182077".into(),

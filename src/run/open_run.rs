@@ -148,8 +148,8 @@ mod tests {
     fn it_is_described_with_the_command_that_comes_next() {
         let run = |kind: &str, state: &str, life, out: &[&str]| OpenRun {
             run: "7".into(),
-            kind: kind.into(),
-            state: state.into(),
+            kind: serde_json::from_value(kind.into()).unwrap(),
+            state: serde_json::from_value(state.into()).unwrap(),
             title: "alter_table app.t".into(),
             holder: "root@db1 (process 4)".into(),
             started: String::new(),

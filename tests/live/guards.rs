@@ -181,7 +181,8 @@ async fn a_wider_number_on_some_nodes() -> Result<(), Error> {
     let config = impatient(&sandbox);
     let widen = "alter table gu_int.t modify n bigint";
     let refused = schema_with(config.path(), &["plan", "-v", "-e", widen]);
-    assert!(refused.stdout.contains("replicates from another server"), "{}", refused.stdout);
+    let said = Vec::from_iter(refused.stdout.split_whitespace()).join(" ");
+    assert!(said.contains("replicates from another server"), "{said}");
     follower.execute("stop slave").await?;
     follower.execute("reset slave all").await?;
     let good = ["insert into gu_int.t (n) values (2147483647)", "update gu_int.t set n = n - 1 where id = 7"];

@@ -49,6 +49,7 @@ pub fn plan(sandbox: &Sandbox, method: Method, steps: &[Step<'_>]) -> Plan {
                 "sql": step.sql,
                 "kind": "alter_table",
                 "object": step.object,
+                "names": Vec::from_iter(step.object.split_once('.').map(|(database, table)| json!({ "database": database, "table": table }))),
                 "operations": [{ "op": step.operation }],
                 "must_show": matches!(step.operation, "add_column" | "drop_column" | "add_index"),
                 "repeatable": true,

@@ -6,7 +6,6 @@ use crate::run::{RunKind, RunState};
 use crate::sql::secrets;
 use crate::stored;
 use serde_json::Value;
-use std::fmt::Display;
 
 /// What is known of a run.
 #[derive(Clone, Debug, PartialEq)]

@@ -1,8 +1,6 @@
-use std::collections::BTreeMap;
-
 use super::*;
 use crate::ddl::ast::Kind;
-use crate::plan::facts::{Activity, Blocker, Idle, NodeState, Rates, TableFacts, Unseen, healthy};
+use crate::plan::facts::{Activity, Blocker, Idle, NodeState, Rates, Unseen, healthy};
 use crate::plan::{
     AfterDrainTimeout, ConversionWindow, Execution, Grant, Level, Method, Need, Override, Policy, Right, When,
 };

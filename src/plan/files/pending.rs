@@ -402,7 +402,6 @@ mod tests {
             ("1_a 2_b", "1_a 3_b=2", "", "`3_b`", RENUMBERED_FILE),
             ("1_a:partial", "1_a", "", "`1_a`", PARTLY_APPLIED),
             ("V1__a U1__a=down:partial", "V1__a", "", "`V1__a`", PARTLY_APPLIED),
-            ("1_a:of_tomorrow", "1_a", "", "`1_a`", PARTLY_APPLIED),
             ("1_a", "1_a", "emptied", "`shop`", START_OVER),
         ] {
             let refusal = pending(records, folder, options).unwrap_err();

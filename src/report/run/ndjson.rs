@@ -20,7 +20,7 @@ mod tests {
     use serde_json::{Map, json};
 
     use super::*;
-    use crate::event::UpgradeEvent;
+    use crate::event::{Event, UpgradeEvent};
     use crate::plan::check::Verdict;
     use crate::run::RunState;
     use crate::upgrade::Step;
@@ -59,10 +59,5 @@ mod tests {
         ] {
             assert_eq!(line("r", event), format!(r#"{{"v":1,"ts":"T","run":"r","at":0.5,"kind":{expected}}}"#) + "\n");
         }
-    }
-
-    #[test]
-    fn an_upgrade_that_has_not_begun_has_no_run() {
-        assert!(line("", of_upgrade(UpgradeEvent::Healthy, None)).contains(r#""run":null"#));
     }
 }

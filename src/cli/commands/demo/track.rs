@@ -168,13 +168,9 @@ mod tests {
             statement: 4,
             direction: crate::run::Direction::Forward,
             sql: String::new(),
-            copy: false,
         };
         tell(4, started);
-        tell(
-            9,
-            Event::DdlFinished { node: node(), statement: 4, seconds: 5.0, error: None, affected_rows: 0, copy: false },
-        );
+        tell(9, Event::DdlFinished { node: node(), statement: 4, seconds: 5.0, error: None, affected_rows: 0 });
         tell(10, Event::Admitted { node: node(), seconds: 0.1 });
         tell(10, Event::Settling { node: node(), seconds: 3.0 });
         let lap = track.lap(Method::Rsu, &[4], &[node(), "n2".into()]).unwrap();
