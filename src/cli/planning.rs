@@ -129,6 +129,7 @@ impl RequestArgs {
             swaps_back: Vec::new(),
             keeps_values: false,
             late_watches: Vec::new(),
+            made: None,
             aside: Vec::new(),
             stand_in: None,
             once: self.once_mode(&texts)?,

@@ -65,6 +65,15 @@ pub(crate) fn updated_rows_clause(sql: &str, dialect: Dialect) -> Option<String>
     Some(format!("FROM {} WHERE ({written}\n)", text_of(sql, clauses.tables)?))
 }
 
+/// An UPDATE that fires the triggers of the rows which `sql` would change and which meet `condition`, and leaves their `column` as it is.
+pub(crate) fn touching(sql: &str, dialect: Dialect, column: &str, condition: &str) -> Option<String> {
+    let all = tokens(sql, dialect);
+    let tables = text_of(sql, Clauses::read(Verb::Update, sql, dialect, &all)?.tables)?;
+    let (from, to) = condition_place(sql, dialect);
+    let written = if from == to { "TRUE" } else { &sql[from..to] };
+    Some(format!("UPDATE {tables} SET {column} = {column} WHERE ({written}\n) AND {condition}"))
+}
+
 /// An UPDATE without its assignments to these columns. Blanks take their place, so that the positions in the text stay valid.
 /// `None` if it then changes no column.
 pub(crate) fn without_assignments(sql: &str, dialect: Dialect, columns: &[&str]) -> Option<String> {

@@ -3,9 +3,8 @@
 //! The transaction is the client's own. Another session may run a statement in its place only if nothing came before it in the
 //! transaction: a repetition would rest on reads that the server has aborted, and a commit would take a savepoint away.
 //!
-//! Under `autocommit = 0` a large first statement is still chunked, or every backfill of Django, Alembic and Liquibase would stall
-//! the cluster. So is one on many rows that has lost a conflict: beside busy clients it could never finish as one transaction.
-//! Either is an [`EarlyCommit`].
+//! Under `autocommit = 0` a large first statement still goes to the engine, and so does one on many rows that has lost a conflict.
+//! The engine runs it in chunks, as an [`EarlyCommit`], only if it can reset the rows or the user does without the rollback.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -99,6 +98,8 @@ pub(super) struct Transaction {
     pub(super) is_announced: bool,
     /// For how long the statements have run whose answers may not count all their rows.
     pub(super) uncounted_time: Duration,
+    /// It is the endpoint's own, around one statement in autocommit mode.
+    pub(super) is_held: bool,
     /// Its first statement was rolled back for its size, and is about to go to the engine.
     pub(super) was_too_large: bool,
     /// How the running statement ends the transaction, if it succeeds. With AND CHAIN or BEGIN, the status does not show an end.

@@ -91,6 +91,7 @@ impl WriteSet {
             seconds,
             why_whole: self.why_whole.clone(),
             is_past: false,
+            needs_consent: seconds > max_stall.max(SHORTEST_STALL).as_secs_f64(),
         })
     }
 }
@@ -117,6 +118,9 @@ pub struct Stall {
     pub why_whole: Option<String>,
     /// Its size was known only after the commit.
     pub is_past: bool,
+    /// It is the commit of a transaction of the tool's, and holds writes up for longer than `max_stall`.
+    #[serde(skip)]
+    pub needs_consent: bool,
 }
 
 impl fmt::Display for Stall {

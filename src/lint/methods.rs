@@ -56,7 +56,8 @@ fn plan(source: MigrationFile<'_>, file: &ParsedFile<'_>) -> Option<Plan> {
     let profile = context.profile();
     let database =
         Some(file.surroundings.tables().find_map(|table| table.database.as_deref()).unwrap_or(PLACEHOLDER_DATABASE));
-    let analyzer = Analyzer { texts: &texts, way: Direction::Up, database, profile: &profile, programs: &[] };
+    let analyzer =
+        Analyzer { texts: &texts, way: Direction::Up, database, profile: &profile, programs: &[], made: None };
     let mut sizes = BTreeMap::new();
     if let Some(stats) = &context.stats {
         for table in analyzer.named().ok()?.tables {

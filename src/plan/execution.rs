@@ -151,12 +151,48 @@ pub struct RowWork {
     /// The triggers that hold a natural key if the run takes chunks after all, although the plan expects none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key_fence: Option<KeyFence>,
-    /// Where an UPDATE sets several columns: the new ones, each with the condition that no client has written it.
+    /// Its chunks are exact only behind a fence.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub needs_fence: bool,
+    /// The tables that get that fence if the run needs one after all, although the plan has none. Empty if none is possible.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub standby_fence: Vec<TableName>,
+    #[serde(default, skip_serializing_if = "Trial::is_optional")]
+    pub trial: Trial,
+    /// The statement is a DELETE of the rows that the INSERT .. SELECT before it copies. Each chunk does both.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub archives: bool,
+    /// The statement fires a trigger for each of its rows.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub fires_triggers: bool,
+    /// For a first fill of new columns: the UPDATE that takes it back.
+    #[serde(skip)]
+    pub reset: Option<String>,
+    /// Where an UPDATE sets several columns or fires triggers: the new columns, each with the condition that no client has written it.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub unwritten: BTreeMap<String, String>,
     /// Where an INSERT moves columns into a new table: the condition that no client has stored a row's copy there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub uncopied: Option<String>,
+}
+
+/// What must show, before the first chunk commits, that no later one will fail.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Trial {
+    /// A failure would destroy no value. The chunks are tried if that leaves no trace.
+    #[default]
+    IfHarmless,
+    /// The statement overwrites values, and a trial finds each row on which it can fail.
+    Complete,
+    /// It overwrites values, and no trial can show that, for this reason.
+    Impossible(String),
+}
+
+impl Trial {
+    pub(crate) fn is_optional(&self) -> bool {
+        *self == Self::IfHarmless
+    }
 }
 
 /// Triggers that reject changes of a table's primary key, while the run holds the lock `name`.
@@ -168,6 +204,11 @@ pub struct KeyFence {
 }
 
 impl RowWork {
+    /// Whether the statement may run in chunks at any time, without a fence or a question.
+    pub(crate) fn chunks_freely(&self) -> bool {
+        self.parts.is_some() && !self.needs_fence && !matches!(self.trial, Trial::Impossible(_))
+    }
+
     /// Whether this is a CALL or block whose statements commit one by one, as on a plain server. That is so where it has its own
     /// COMMIT, or is too large for one write set.
     pub(crate) fn commits_itself(&self) -> bool {

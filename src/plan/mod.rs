@@ -10,6 +10,7 @@ mod estimate;
 mod execution;
 pub mod facts;
 pub mod files;
+mod gaps;
 mod guard_object;
 pub mod known_problems;
 mod method;
@@ -52,10 +53,11 @@ pub(crate) use analyze::texts::{named_in_plan, reanalyze};
 pub(crate) use analyze::time_zone::{UTC_OFFSETS, zones_differ};
 pub(crate) use analyze::unreplicated_tables::{SchemaSoFar, is_unreplicated, not_replicated, replicates_by_text};
 pub(crate) use analyze::wsrep_mode::why_wsrep_mode_refuses;
+pub use backfill::NewNames;
 pub(crate) use backfill::{SourceColumn, locked_tables};
 pub(crate) use batches::{Batch, batch_lengths, note_batch_starts};
 pub use build::build;
-pub(crate) use build::{LARGE_WRITE_SET, PURGE_STOPS, ROWS_UNCHECKED};
+pub(crate) use build::{LARGE_WRITE_SET, NO_ROLLBACK, PURGE_STOPS, ROWS_UNCHECKED};
 pub(crate) use check::{NO_BALANCER, NOT_IN_BINLOG};
 pub use estimate::Amount;
 pub(crate) use estimate::busy::{Traffic, contended_tables};
@@ -68,7 +70,8 @@ pub use estimate::stall_model::StallModel;
 pub use estimate::work::{Job, WorkKind};
 pub(crate) use estimate::write_set::{MIN_CHUNK_ROWS, RowBytes, max_unchunked_rows};
 pub(crate) use estimate::{COPY_STALL_SECONDS, roll_seconds};
-pub use execution::{ConversionWindow, Execution, KeyFence, Method, RowWork, TableGuards};
+pub use execution::{ConversionWindow, Execution, KeyFence, Method, RowWork, TableGuards, Trial};
+pub(crate) use gaps::Gap;
 pub use guard_object::GuardObject;
 pub(crate) use method::advice::drop_refused_advice;
 pub use method::alternatives::alternatives;
@@ -78,7 +81,7 @@ pub(crate) use method::decide::ROLL_UNSAFE;
 pub(crate) use method::decide::WRITE_STALL;
 pub use method::decide::{Decision, Question, Rolling, decide};
 pub use method::passes::passes;
-pub(crate) use method::rejected_writes::{is_rejected_write, rejecting_table};
+pub(crate) use method::rejected_writes::{WRITES_REJECTED, is_rejected_write, rejecting_table};
 pub(crate) use method::temporary_names::{
     GUARD_PREFIX, OLD_TABLE_PREFIX, OWN_SESSION_VARIABLE, SHADOW_TABLE_PREFIX, SWAP_BACK_TABLE_PREFIX, TriggerKind,
 };
@@ -106,7 +109,7 @@ pub use seal::FORMAT;
 pub(crate) use seal::seal_of;
 pub use shadow_table::inflow::Inflow;
 pub use shadow_table::revertible_swap::{OldTable, RevertibleSwap, SwapBack, SwapId};
-pub(crate) use shadow_table::swaps::FOREIGN_KEY_GAP;
+pub(crate) use shadow_table::swaps::{FOREIGN_KEY_GAP, UNIQUE_KEY_GAP};
 pub(crate) use shadow_table::values::{Values, shape};
 pub use shadow_table::{
     AlterStep, KeyNames, KeyStage, Keyless, LateIndexes, Link, Mirror, RangeProof, RowCopy, ShadowLink, ShadowTable,
@@ -123,6 +126,7 @@ pub use types::{
 pub use watch::WantedWatch;
 pub use watch::late::LateWatch;
 pub(crate) use watch::late_planning::{WITHOUT_FOREIGN_KEY_CHECKS, defer_null_checks, drop_accepted_orphan_checks};
+pub use watch::questions::IfWritten;
 pub(crate) use watch::{
     COPIED_MEANWHILE, KEEP_CLIENT_VALUES, LOCK_RELEASED, RECOMPUTE_VALUES, RecordTable, SourceCheck,
     WRITTEN_KEYS_TABLE, WatchRecord, reject, reject_only_handlers,

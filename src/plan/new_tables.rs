@@ -54,7 +54,8 @@ impl NewTables {
         let sizes = BTreeMap::from([(TableName::new(name.database_or(database)?, &name.name.value), tiny)]);
         let situation = Situation { sizes: &sizes, ..Situation::new(&self.server_version, policy, "") };
         let texts = [Text::new("statement", script)];
-        let analyzer = Analyzer { texts: &texts, way: Direction::Up, database, profile: &self.profile, programs: &[] };
+        let analyzer =
+            Analyzer { texts: &texts, way: Direction::Up, database, profile: &self.profile, programs: &[], made: None };
         let analyses =
             analyzer.analyze_with_rewrites(&mut self.catalog.clone(), &situation, &Keeping::default()).ok()?;
         let plan = build(analyses.statements, &situation);

@@ -15,7 +15,7 @@ use super::facts::TableName;
 use super::shadow_table::{joins_alike, parent_of};
 use super::watch::late::LateWatch;
 use super::watch::wanted::{Purpose, WantedWatch};
-use super::{Analysis, EarlierFill, PartOf, Replay};
+use super::{Analysis, EarlierFill, Gap, NewNames, PartOf, Replay};
 use crate::ddl::model::{Catalog, ForeignKey, Object, Table};
 use crate::ddl::{ServerProfile, parse};
 use crate::sql::{Dialect, Position, dialect_after, quote_name, tokens};
@@ -84,6 +84,10 @@ pub(crate) struct Concerns {
     pub(crate) restores_keys: Vec<RestoredKey>,
     /// The same for unique indexes, by their former names.
     pub(crate) restores_indexes: Vec<String>,
+    /// The gaps that it opens, in which nothing can protect the writes of clients.
+    pub(crate) opens: Vec<Gap>,
+    /// The tables and columns that the earlier statements have made.
+    pub(crate) made: NewNames,
 }
 
 pub(crate) struct RemovedSource {
@@ -119,6 +123,7 @@ impl Past<'_> {
         }
         let (_, history, catalog) = analyzer.so_far();
         let before = history.columns(catalog);
+        let made = history.new_names(catalog);
         history.exposed.clear();
         self.add(&mut analyzer, next, next.may_replay);
         let (analyses, history, catalog) = analyzer.so_far();
@@ -145,6 +150,8 @@ impl Past<'_> {
             replays,
             overwrites: overwritten_values_query(analysis),
             restores_keys: restored_keys(analyses),
+            opens: if next.kind == SentKind::Schema { Gap::opened_by(analysis, history) } else { Vec::new() },
+            made,
             restores_indexes: closed_gaps(analyses)
                 .filter(|it| it.foreign_key.is_none())
                 .map(|it| it.name.to_owned())
@@ -241,10 +248,13 @@ impl Past<'_> {
         for (removed, number) in history.exposed.iter().filter(|(removed, _)| removed.for_good) {
             let Some(reader) = self.statements.get(number - 1) else { continue };
             // Between its own queries and row changes, and inside one transaction, the tool is as safe as without `schema`.
-            // But to empty a table is to remove it, unless the tool keeps its own records there, as in its version table.
+            // But to empty a table is to remove it, and so is a DELETE after its rows were copied. That does not hold where the
+            // tool keeps its own records, as in its version table.
             let is_written =
                 |column: &SourceColumn| (1..=self.statements.len()).any(|at| history.is_written_by(at, column));
-            let removes_table = empties_table && !before.iter().filter(|it| it.is_in(removed)).any(is_written);
+            let was_copied = || has("DELETE") && history.has_insert_after(*number);
+            let removes_table =
+                (empties_table || was_copied()) && !before.iter().filter(|it| it.is_in(removed)).any(is_written);
             let is_tools_own =
                 next.kind == SentKind::Rows && (reader.kind == SentKind::Query && !removes_table || !reader.is_done);
             if !is_tools_own && !replays.iter().any(|watch| watch.covers(*number, &removed.table)) {
@@ -371,10 +381,11 @@ mod tests {
     }
 
     #[test]
-    fn only_a_delete_of_all_rows_removes_what_a_query_has_read() {
+    fn a_delete_removes_what_a_query_has_read_if_it_takes_all_rows_or_follows_a_copy() {
         for (delete, removes) in [
             ("DELETE FROM t", 1),
             ("DELETE FROM t WHERE id = 1", 0),
+            ("INSERT INTO p VALUES (1); DELETE FROM t WHERE id = 1", 1),
             ("INSERT INTO t (id) VALUES (1); DELETE FROM t", 0),
         ] {
             assert_eq!(concerns(&format!("SELECT * FROM t; {delete}")).removes.len(), removes, "{delete}");

@@ -296,8 +296,18 @@ fn totals(plan: &Plan) -> String {
         ),
         Some(stall) => format!("Writes wait for {}, at worst {}", seconds(stall), seconds(stall * worst)),
     };
+    let fenced = plan.fenced_seconds();
+    let longest =
+        fenced.values().try_fold(0.0, |longest, time| Some(time.filter(|_| !plan.nodes.is_empty())?.max(longest)));
+    let stall = match (first_few(&Vec::from_iter(fenced.keys().map(ToString::to_string))), longest) {
+        _ if fenced.is_empty() => stall,
+        (tables, Some(time)) => format!("Writes to {tables} fail for about {} (error 1205). {stall}", seconds(time)),
+        (tables, None) => format!("Writes to {tables} fail for an unknown time (error 1205). {stall}"),
+    };
     match total {
-        Some(total) if total > 0.0 => format!("{stall}. It takes about {} in all.", seconds(total)),
+        Some(total) if total > 0.0 => {
+            format!("{stall}. It takes about {} in all.", seconds(total.max(longest.unwrap_or(0.0))))
+        }
         _ => format!("{stall}."),
     }
 }

@@ -42,8 +42,14 @@ fn planned(sql: &str) -> String {
         ..Situation::new("10.11.19-MariaDB", &policy, "galera_schema")
     };
     let texts = [Text::new("change.sql", sql)];
-    let analyzer =
-        Analyzer { texts: &texts, way: Direction::Up, database: Some("app"), profile: &profile, programs: &[] };
+    let analyzer = Analyzer {
+        texts: &texts,
+        way: Direction::Up,
+        database: Some("app"),
+        profile: &profile,
+        programs: &[],
+        made: None,
+    };
     let analyses = analyzer.analyze_with_rewrites(&mut catalog, &situation, &Keeping::default()).unwrap();
     let plan = build(analyses.statements, &situation);
     let finding = Finding::new("disk-space", Verdict::Warned, "12 GB are free on n2.", "Make room.");

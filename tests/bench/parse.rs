@@ -156,7 +156,14 @@ fn plan() {
     measure("2,000 statements planned on them, with the dump", None, || {
         let mut catalog = Catalog::from_dump(black_box(&dump), profile.settings.clone());
         let texts = [Text::new("m.sql", statements.clone())];
-        let analyzer = Analyzer { texts: &texts, way: Direction::Up, database: None, profile: &profile, programs: &[] };
+        let analyzer = Analyzer {
+            texts: &texts,
+            way: Direction::Up,
+            database: None,
+            profile: &profile,
+            programs: &[],
+            made: None,
+        };
         analyzer.analyze(&mut catalog, &Replacements::new()).map(|analyses| analyses.statements.len())
     });
 }

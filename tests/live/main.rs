@@ -48,6 +48,7 @@ mod deadline;
 mod demo;
 mod doors;
 mod drivers;
+mod exact_rows;
 mod facts;
 mod faults;
 mod folders;
@@ -182,6 +183,7 @@ fn areas() -> Vec<Test> {
         chunks::tests(),
         rows::tests(),
         row_changes::tests(),
+        exact_rows::tests(),
         sandbox::tests(),
         screens::tests(),
         script::tests(),

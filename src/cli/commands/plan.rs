@@ -221,7 +221,7 @@ fn plan_offline(args: &Args, version: ServerVersion, global: &Global) -> Result<
     let way = args.request.direction();
     texts.iter().for_each(|text| text.collect_secrets(way, profile.settings.dialect));
     let before = catalog.clone();
-    let analyzer = Analyzer { texts: &texts, way, database, profile: &profile, programs: &[] };
+    let analyzer = Analyzer { texts: &texts, way, database, profile: &profile, programs: &[], made: None };
     analyzer.check_size().map_err(unreadable)?;
     let mut kept = Keeping::default();
     if let Some(time) = policy.keep_dropped {

@@ -16,6 +16,7 @@ pub(crate) mod stopwords;
 pub(crate) mod streaming;
 pub(crate) mod table_marks;
 mod tables;
+pub(crate) mod written;
 
 use std::time::Duration;
 

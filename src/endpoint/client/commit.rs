@@ -130,7 +130,9 @@ impl Client {
         self.announce_commit().await;
         self.count_hidden_rows().await;
         let Some(stall) = self.transaction.take_stall(self.shared.policy.max_stall) else { return Ok(None) };
-        if !self.shared.policy.confirm_large_write_set {
+        // A single statement in autocommit mode stalls the cluster as under the plain client, and has no other way.
+        let stall = Stall { needs_consent: stall.needs_consent && !self.transaction.is_held, ..stall };
+        if !self.shared.policy.confirm_large_write_set && !stall.needs_consent {
             self.ask_engine(|answer| Weighing::Stall(stall, answer)).await;
             return Ok(None);
         }

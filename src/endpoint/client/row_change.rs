@@ -232,7 +232,9 @@ impl Client {
         }
         let mut failure = None;
         if attempt.reply.error.is_none() {
+            self.transaction.is_held = true;
             failure = self.objection_to_commit(number).await?;
+            self.transaction.is_held = false;
             if failure.is_none() {
                 let committed = self.backend.lock().await.commit().await?;
                 failure = committed.error.is_some().then_some(committed);

@@ -54,6 +54,7 @@ impl Client {
     pub(super) fn is_recorded(&self, asked: &Intent) -> bool {
         match asked {
             Intent::Rows | Intent::Bulk(_) => true,
+            Intent::Rollback => !self.transaction.early_commits.is_empty(),
             Intent::Commit => !(self.transaction.writes.is_empty() && self.transaction.early_commits.is_empty()),
             _ => false,
         }

@@ -38,7 +38,7 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-pub(crate) use early_commit::{EarlyCommit, Target};
+pub(crate) use early_commit::{EarlyCommit, Reset, Target};
 pub(crate) use memory::{Completed, Memory};
 pub(crate) use memory::{Doubt, Stop, Write};
 use sha2::{Digest, Sha256};

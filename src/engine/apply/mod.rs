@@ -1,6 +1,6 @@
 //! Runs a plan, from its beginning to its end.
 
-mod backfill;
+pub(in crate::engine) mod backfill;
 pub(crate) mod context;
 mod earlier;
 pub(crate) mod lifecycle;

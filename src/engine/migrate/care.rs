@@ -59,6 +59,21 @@ impl Migration<'_> {
             Announcement::Statement(statement) if client.is_some() && self.command.is_some() => {
                 answer = self.before_statement(statement, endpoint, sink, signals).await;
             }
+            // The client has not waited for its turn.
+            Announcement::Statement(Announced { sql, digest, kind, database, dialect, .. })
+                if self.command.is_some() =>
+            {
+                let sent = Sent { digest, sql, kind, database, ..Sent::default() };
+                match self.examine(sent, dialect).await {
+                    Ok(care) => Box::pin(self.sources.note_late(care, dialect)).await,
+                    Err(failure) => {
+                        self.halted = Some(format!("What the tool has read could not be noted. {}", failure.message))
+                    }
+                }
+                if kind == SentKind::Rows {
+                    self.sources.forbid_replays();
+                }
+            }
             Announcement::Commit(_) | Announcement::Statement(Announced { kind: SentKind::Query, .. }) => {}
             Announcement::Unreadable | Announcement::Statement(_) => self.sources.forbid_replays(),
         }

@@ -25,7 +25,7 @@ use crate::event::Event;
 use crate::failure::Failure;
 use crate::ordering::CLUSTER_HANG;
 use crate::plan::check::Finding;
-use crate::plan::{LateWatch, Method, NewTables, Plan, PlannedStatement, WITHOUT_FOREIGN_KEY_CHECKS};
+use crate::plan::{LateWatch, Method, NewNames, NewTables, Plan, PlannedStatement, WITHOUT_FOREIGN_KEY_CHECKS};
 use crate::reason_code::ReasonCode;
 use crate::report::run::one_line;
 use crate::run::{Ending, Outcome};
@@ -92,6 +92,8 @@ impl Migration<'_> {
             return Ok(skip_completed_statement(&resent, sink));
         }
         let (id, sent) = (statement_id(home, sql, change.dialect), sent_schema_change(change, &session));
+        let own = self.own_sessions(endpoint).await;
+        self.sources.set_aside(own);
         let mut care = self.examine(sent.clone(), change.dialect).await?;
         loop {
             let may_be_overtaken =
@@ -143,12 +145,12 @@ impl Migration<'_> {
         }
         // The server adds a key that some rows break only if it does not look at them.
         let mut text = sql.to_owned();
-        if care.meets_orphans() {
+        if care.meets_orphans {
             self.ask_about((sql, session.database.as_deref()), &id, &care, endpoint, sink, signals).await?;
             text = format!("{WITHOUT_FOREIGN_KEY_CHECKS}{sql}");
         }
         let Planned { plan, findings, profile, .. } = loop {
-            let planned = self.plan_with(endpoint, session, (&text, &id), &care.watches).await?;
+            let planned = self.plan_with(endpoint, session, (&text, &id), &care.watches, None).await?;
             if let Some(rejected) = refusal::rejected_by_server(&planned.plan) {
                 if resent.verdict != Verdict::New {
                     return Ok(skip_completed_statement(resent, sink));
@@ -283,41 +285,21 @@ impl Migration<'_> {
         sql: &str,
         id: &str,
     ) -> Result<Planned, Failure> {
-        self.plan_with(endpoint, session, (sql, id), &[]).await
+        self.plan_with(endpoint, session, (sql, id), &[], None).await
     }
 
-    /// The same for a statement before which the tool's earlier ones need watches.
-    async fn plan_with(
+    /// The same after earlier statements of the tool, which need `watches` before this one, or have `made` what it fills.
+    pub(super) async fn plan_with(
         &mut self,
         endpoint: &Endpoint,
         session: &ToolSession,
         (sql, id): (&str, &str),
         watches: &[LateWatch],
+        made: Option<NewNames>,
     ) -> Result<Planned, Failure> {
         let (aside, late_watches) = (self.own_sessions(endpoint).await, watches.to_vec());
-        let request = Request { aside, late_watches, ..request_for(session, sql) };
+        let request = Request { aside, late_watches, made, ..request_for(session, sql) };
         plan_alone(self.connector, self.settings, &self.terms, &mut self.carried, id, request).await
-    }
-
-    /// Refuses a CALL or a block whose DDL could hang the cluster, or leave its nodes different. The client's transaction stays open.
-    pub(super) async fn refuse_hanging_ddl(&mut self, change: &Change, endpoint: &Endpoint) -> Result<(), Failure> {
-        let Ok(session) = ToolSession::read(&mut *change.backend.lock().await, "DO 0").await? else { return Ok(()) };
-        match self
-            .plan(
-                endpoint,
-                &session,
-                &change.sql,
-                &statement_id(session.default_database(), &change.sql, change.dialect),
-            )
-            .await
-        {
-            Ok(planned) => {
-                session.refuse_settings_of_one_node(&planned.plan)?;
-                without_run::refuse_hanging_ddl(self.connector, self.settings, endpoint, &planned.plan).await
-            }
-            // The server has a better error for what cannot be planned.
-            Err(_) => Ok(()),
-        }
     }
 
     pub(super) async fn run(

@@ -1,5 +1,5 @@
-//! Announces and journals a statement that commits in chunks inside the tool's transaction, and reports the rows that stay changed
-//! if the tool does not commit.
+//! Announces and journals a statement that commits in chunks inside the tool's transaction, and resets or reports its rows if
+//! the tool does not commit.
 //!
 //! The journal has an early commit before its first chunk, and it counts as stranded until an entry settles it. So a kill of the
 //! tool, or of this program, needs no entry.
@@ -8,13 +8,17 @@ use std::time::Duration;
 
 use super::Migration;
 use super::record::Entry;
-use crate::endpoint::run_once::{EarlyCommit, Target};
-use crate::endpoint::{Change, digest};
+use super::tool_session::ToolSession;
+use crate::endpoint::run_once::{EarlyCommit, Reset, Target};
+use crate::endpoint::{Change, Endpoint, digest};
 use crate::engine::Signals;
+use crate::engine::planner::Request;
 use crate::engine::runtime::reporter::{Listener, report_without_run};
 use crate::event::Event;
 use crate::failure::{ExitCode, Failure};
-use crate::plan::PlannedStatement;
+use crate::migration::Text;
+use crate::plan::{Plan, PlannedStatement};
+use crate::sql::without_secrets;
 use crate::text::thousands;
 
 /// What the run and the dry run say of such a statement.
@@ -24,6 +28,11 @@ pub(crate) const NO_ROLLBACK: &str =
 /// Whether a row change can run in chunks. For no other is it worth taking the tool's rollback away.
 pub(super) fn is_chunkable(statement: &PlannedStatement) -> bool {
     statement.rows().is_some_and(|rows| rows.parts.is_some() && rows.whole.is_none())
+}
+
+/// The UPDATE that takes the plan's row change back, if that is a fill of new columns.
+pub(super) fn reset_of(plan: &Plan) -> Option<&str> {
+    plan.statements.last()?.rows()?.reset.as_deref()
 }
 
 /// Names the rows of an early commit that the tool has not committed.
@@ -36,20 +45,25 @@ impl Migration<'_> {
     /// Says and journals that a statement is about to commit early.
     pub(super) async fn begin_early_commit(
         &mut self,
-        change: &Change,
-        database: &str,
+        (change, session): (&Change, &ToolSession),
+        plan: &Plan,
         sink: &mut dyn Listener,
     ) -> EarlyCommit {
+        let reset = reset_of(plan)
+            .map(|sql| Reset { script: session.script(sql), sent: without_secrets(&change.sql).into_owned() });
         // The same statement gets another id each time that it runs.
         let place = self.command.as_ref().map(|it| (it.writer.run(), it.plans.len() + it.failed.len()));
         let early = EarlyCommit {
             id: digest(&change.sql, change.dialect, format!("{place:?}").as_bytes())[..8].to_owned(),
             digest: digest(&change.sql, change.dialect, &[]),
-            target: Target::of(&change.sql, change.dialect, database).unwrap_or_default(),
+            target: Target::of(&change.sql, change.dialect, session.default_database()).unwrap_or_default(),
+            reset,
             ..EarlyCommit::default()
         };
-        let text = format!("A large change of {} runs in chunks. {NO_ROLLBACK}", early.target);
-        report_without_run(Event::Hint { node: None, text }, sink);
+        if early.reset.is_none() {
+            let text = format!("A large change of {} runs in chunks. {NO_ROLLBACK}", early.target);
+            report_without_run(Event::Hint { node: None, text }, sink);
+        }
         self.record_early_commit(early.clone()).await;
         early
     }
@@ -67,6 +81,44 @@ impl Migration<'_> {
             None | Some(0) => self.settle(&[early]).await,
         }
         None
+    }
+
+    /// Takes back the fills of a transaction that the tool has not committed. Returns whether no row stays changed.
+    pub(super) async fn reset_fills(
+        &mut self,
+        early_commits: &[EarlyCommit],
+        endpoint: &Endpoint,
+        sink: &mut dyn Listener,
+        signals: &mut Signals,
+    ) -> bool {
+        for early in early_commits.iter().rev() {
+            let Some(reset) = early.reset.as_ref().filter(|_| self.halted.is_none()) else { return false };
+            if let Err(failure) = self.reset(early, reset, endpoint, sink, signals).await {
+                tracing::warn!("The fill of {} could not be rolled back. {}", early.target, failure.message);
+                return false;
+            }
+            let text = format!("The tool has not committed its fill of {}, so those columns are reset.", early.target);
+            report_without_run(Event::Hint { node: None, text }, sink);
+            endpoint.run_once().stranded.retain(|other| other.id != early.id);
+            self.sources.take_back(&early.digest);
+            self.settle(std::slice::from_ref(early)).await;
+        }
+        true
+    }
+
+    async fn reset(
+        &mut self,
+        early: &EarlyCommit,
+        reset: &Reset,
+        endpoint: &Endpoint,
+        sink: &mut dyn Listener,
+        signals: &mut Signals,
+    ) -> Result<(), Failure> {
+        let database = Some(early.target.database.clone()).filter(|name| !name.is_empty());
+        let accepted = self.terms.for_all().map(ToOwned::to_owned).collect();
+        let request =
+            Request { accepted, ..Request::new(vec![Text::new("statement", reset.script.clone())], database) };
+        self.roll_back(request, Some(reset.sent.clone()), endpoint, sink, signals).await
     }
 
     async fn record_early_commit(&mut self, early: EarlyCommit) {

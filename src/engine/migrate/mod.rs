@@ -15,8 +15,9 @@
 //!   written into its text. A backfill sees the tool's user variables, and answers with the server's row count, insert id, number
 //!   of warnings and first warning. It is not used where a trigger asks for `USER()`; `row_change.rs` has all such reasons.
 //! - All other rows are added up for each transaction. Before a commit over the limit, `stall.rs` says how long writes will wait,
-//!   and asks under `confirm_large_write_set`. A commit that the endpoint does not see coming is reported after it.
-//! - Under `autocommit = 0` such a backfill cannot be rolled back. `early_commit.rs` says so, and reports the rows that stay.
+//!   and asks if that is over `max_stall`. A commit that the endpoint does not see coming is reported after it.
+//! - Under `autocommit = 0` only a fill of new columns becomes a backfill, because `early_commit.rs` can reset it at a ROLLBACK.
+//!   Any other does so with `--accept no-rollback`, and the rows that stay are reported.
 //! - If a smaller one fails with 1213 and nothing came before it in its transaction, it is run as a backfill too; under
 //!   `autocommit = 0` only above 1,000 rows. Otherwise the tool gets the error. `endpoint/transaction.rs` decides all this.
 //! - Outside of a transaction, any other row change and `CALL` of a procedure that only changes rows are tried again after 1213,
@@ -32,9 +33,9 @@
 //! - DROP TABLE may list temporary tables among others. RENAME, OPTIMIZE, ANALYZE and REPAIR with such a list are refused, and so
 //!   is a lasting table made from a temporary one by LIKE or SELECT.
 //! - Before a schema change the open transaction is committed. From LOCK TABLES to UNLOCK, a fence keeps other writers out.
-//! - Prepared statements and multi-statement packets are inspected. **DDL inside `CALL` or `BEGIN NOT ATOMIC` runs in plain
-//!   TOI.** It is refused where it could hang the cluster, if the plan can follow it; not under LOCK TABLES, or in a prepared
-//!   CALL.
+//! - Prepared statements and multi-statement packets are inspected. DDL inside `CALL` or `BEGIN NOT ATOMIC` runs in plain
+//!   TOI. `call.rs` first refuses what could hang the cluster, and asks about other harm; not under LOCK TABLES, or in a
+//!   prepared CALL.
 //! - Binary log dumps are refused, and so is `LOAD DATA LOCAL` in one packet with DDL.
 //!
 //! # Tools that go past the endpoint
@@ -46,6 +47,7 @@
 
 mod answer;
 mod bypass;
+mod call;
 mod care;
 mod change;
 mod doubt;
@@ -450,7 +452,10 @@ impl<'a> Migration<'a> {
                 return None;
             }
             Request::Stranded(early_commits, _client) => {
-                early_commits.into_iter().for_each(|early| self.note_unsettled(early));
+                early_commits.iter().for_each(|early| self.note_unsettled(early.clone()));
+                if Box::pin(self.reset_fills(&early_commits, endpoint, sink, signals)).await {
+                    return None;
+                }
                 // A command may still try again and commit, so its rows are reported at its end.
                 return if self.is_service() {
                     Some(self.end_failed_burst(endpoint, sink, signals).await)
@@ -468,8 +473,8 @@ impl<'a> Migration<'a> {
                 return None;
             }
             Request::Inspect(change) => {
-                let inspected = self.refuse_hanging_ddl(&change, endpoint).await;
-                change.answer(inspected.map_or_else(|failure| self.refuse(failure.into(), sink), |()| Reply::done()));
+                let inspected = self.inspect_call(&change, endpoint, sink, signals).await;
+                change.answer(inspected.map_or_else(|error| self.refuse(error, sink), |()| Reply::done()));
                 return None;
             }
             Request::Weigh(request) => return self.weigh(request, endpoint, sink, signals).await,

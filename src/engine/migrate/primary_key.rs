@@ -82,15 +82,27 @@ impl Migration<'_> {
         let request = Request {
             wanted,
             accepted: dropped.accepted.clone(),
-            aside: self.own_sessions(endpoint).await,
             ..Request::new(vec![Text::new("statement", sql)], database)
         };
+        self.roll_back(request, dropped.sent.clone(), endpoint, sink, signals).await
+    }
+
+    /// Runs the inverse of a statement that the tool has `sent`. The journal then counts that as not run.
+    pub(super) async fn roll_back(
+        &mut self,
+        request: Request,
+        sent: Option<String>,
+        endpoint: &Endpoint,
+        sink: &mut dyn Listener,
+        signals: &mut Signals,
+    ) -> Result<(), Failure> {
+        let request = Request { aside: self.own_sessions(endpoint).await, ..request };
         let planned = planner::plan(self.connector, self.settings, &request).await?;
         if let Some(refused) = planned.plan.refused().next() {
-            return Err(Failure::refused(format!("The old key cannot be put back. {}", refused.why())));
+            return Err(Failure::refused(format!("It cannot be rolled back. {}", refused.why())));
         }
         planner::failure(&planned.findings).map_or(Ok(()), Err)?;
-        let plan = Plan { sent: dropped.sent.clone(), rolls_back: true, ..planned.plan };
+        let plan = Plan { sent, rolls_back: true, ..planned.plan };
         let ending = self.apply(plan, endpoint, ToolRequest::default(), sink, signals).await?;
         if ending.outcome == Outcome::Done { Ok(()) } else { Err(Failure::new(ending.outcome.code(), ending.text)) }
     }

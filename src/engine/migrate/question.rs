@@ -7,8 +7,8 @@ use crate::config::Settings;
 use crate::endpoint::{Seen, digest};
 use crate::ordering::CLUSTER_HANG;
 use crate::plan::{
-    COPIED_MEANWHILE, DATA_LOSS, FOREIGN_KEY_GAP, KEEP_CLIENT_VALUES, LOCK_RELEASED, NO_BALANCER, Override,
-    PURGE_STOPS, Plan, ROLL_UNSAFE, Strategy, TRIGGER_FAILS, WRITE_STALL,
+    COPIED_MEANWHILE, DATA_LOSS, FOREIGN_KEY_GAP, KEEP_CLIENT_VALUES, LOCK_RELEASED, NO_BALANCER, NO_ROLLBACK,
+    Override, PURGE_STOPS, Plan, ROLL_UNSAFE, Strategy, TRIGGER_FAILS, UNIQUE_KEY_GAP, WRITE_STALL,
 };
 use crate::reason_code::ReasonCode;
 use crate::report::run::one_line;
@@ -157,7 +157,8 @@ impl Question {
     /// Whether a yes can cause an outage, or lose what clients have written. No next command gives such an answer.
     pub(crate) fn risks_outage(&self) -> bool {
         const OF_OUTAGES: [&str; 5] = [TRIGGER_FAILS, CLUSTER_HANG, PURGE_STOPS, ROLL_UNSAFE, WRITE_STALL];
-        const OF_WRITES: [&str; 3] = [COPIED_MEANWHILE, FOREIGN_KEY_GAP, KEEP_CLIENT_VALUES];
+        const OF_WRITES: [&str; 5] =
+            [COPIED_MEANWHILE, FOREIGN_KEY_GAP, KEEP_CLIENT_VALUES, NO_ROLLBACK, UNIQUE_KEY_GAP];
         self.conditions
             .iter()
             .any(|(code, _)| OF_OUTAGES.contains(&code.as_str()) || OF_WRITES.contains(&code.as_str()))

@@ -247,7 +247,7 @@ pub(super) fn answer_of_run(answer: Reply, ending: Ending, of_rows: bool) -> Rep
 /// The error for a statement whose conditions nobody has accepted. `retry` is the command line that retries with `--accept`.
 pub(super) fn unanswered_error(question: &Question, retry: String, sql: &str, database: Option<&str>) -> ClientError {
     let failure =
-        Failure::refused(format!("This schema change needs your answer, and was not run: `{}`.", question.statement));
+        Failure::refused(format!("This change needs your answer, and was not run: `{}`.", question.statement));
     let conditions = question.conditions.iter().map(|(code, text)| format!("{text} [{code}]"));
     let failure = conditions.fold(failure, Failure::hint);
     let failure = if question.risks_outage() {

@@ -1,22 +1,22 @@
-//! Runs a row change or a CALL that the endpoint has handed over: by a plan where that can divide it.
+//! Runs a row change that the endpoint has handed over: by a plan where that can divide it.
 
+use super::Migration;
 use super::change::read_session_and_commit;
-use super::early_commit::is_chunkable;
-use super::question::statement_id;
-use super::refusal::ClientError;
+use super::early_commit::{is_chunkable, reset_of};
+use super::question::{Question, statement_id};
+use super::refusal::{ClientError, unanswered_error};
 use super::stall::size_of;
 use super::tool_session::{
-    ClientAccount, ToolSession, broken_session_failure, triggers_use_session_identity, values_of,
+    ClientAccount, broken_session_failure, triggers_use_session_identity, values_of, why_only_in_own_session,
 };
-use super::{Migration, without_run};
 use crate::ddl::ast::Kind;
-use crate::endpoint::{Change, Endpoint, Reply, Stall, WriteSet};
+use crate::endpoint::{Change, Endpoint, Reply, Stall, WriteSet, digest};
 use crate::engine::apply::context::tool_request::ToolRequest;
 use crate::engine::runtime::reporter::{Listener, report_without_run};
 use crate::engine::{Signals, planner};
 use crate::event::Event;
 use crate::plan::check::Finding;
-use crate::plan::{Method, Plan};
+use crate::plan::{LARGE_WRITE_SET, Method, NO_ROLLBACK, Plan};
 use crate::sql::TableName;
 use crate::text::thousands;
 
@@ -46,6 +46,28 @@ pub(super) fn why_not_chunked(plan: &Plan, findings: &[Finding]) -> Option<Strin
     (!plan.statements.iter().any(is_chunkable)).then(|| no_chunks(whole.unwrap_or("no key divides its rows")))
 }
 
+/// Why a statement of the tool's transaction runs whole: its chunks could not be rolled back, and nobody has accepted that.
+pub(super) fn why_rollback_needs_it_whole(plan: &Plan, expects_rollback: bool, id: &str) -> Option<String> {
+    let could_be_chunked = plan.statements.iter().any(is_chunkable) || question_on_chunks(id, "", plan).is_some();
+    (expects_rollback && could_be_chunked && reset_of(plan).is_none() && !plan.accepts(NO_ROLLBACK)).then(|| {
+        format!("It runs whole, so that the tool can roll it back. `--accept {NO_ROLLBACK}@{id}` takes chunks instead, which stay.")
+    })
+}
+
+/// The question before the chunks of a row change. One that cannot run in chunks at all has none: it runs whole.
+pub(super) fn question_on_chunks(id: &str, sql: &str, plan: &Plan) -> Option<Question> {
+    let mut question = Question::about(id, sql);
+    for statement in plan.refused() {
+        if statement.open.is_empty() || statement.open.iter().any(|code| code == LARGE_WRITE_SET) {
+            return None;
+        }
+        for reason in statement.reasons.iter().filter(|reason| statement.open.contains(&reason.code)) {
+            question.add(&reason.code, reason.text.clone());
+        }
+    }
+    (!question.conditions.is_empty()).then_some(question)
+}
+
 impl Migration<'_> {
     /// Runs a row change as `schema apply` does: in chunks if it is large or keeps losing conflicts. A statement that cannot run
     /// in chunks is handed back to the endpoint, with the reason.
@@ -63,16 +85,32 @@ impl Migration<'_> {
             Err(refused) => return Ok(refused),
         };
         if crate::ddl::parse(sql, change.dialect).kind == Kind::Call {
-            return self.call(change, &session, endpoint).await;
+            return self.call((change, &session), endpoint, sink, signals).await;
         }
         let (account, values) = {
             let mut backend = change.backend.lock().await;
             (ClientAccount::read(&mut backend).await?, values_of(&mut backend).await.map_err(broken_session_failure)?)
         };
         let id = statement_id(session.default_database(), sql, change.dialect);
-        let planned = match self.plan(endpoint, &session, sql, &id).await {
-            Ok(planned) => planned,
-            Err(failure) => return Ok(Reply::hand_back(format!("It could not be planned. {}", failure.message))),
+        if let Some(why) = why_only_in_own_session(&mut *change.backend.lock().await).await? {
+            return Ok(Reply::hand_back(no_chunks(why)));
+        }
+        let digest = digest(sql, change.dialect, &[]);
+        let made = self.sources.made_before(&digest);
+        let planned = loop {
+            let planned = match self.plan_with(endpoint, &session, (sql, &id), &[], made.clone()).await {
+                Ok(planned) => planned,
+                Err(failure) => return Ok(Reply::hand_back(format!("It could not be planned. {}", failure.message))),
+            };
+            if let Some(why) = why_rollback_needs_it_whole(&planned.plan, change.expects_rollback, &id) {
+                return Ok(Reply::hand_back(why));
+            }
+            let Some(question) = question_on_chunks(&id, sql, &planned.plan.shown()) else { break planned };
+            if self.terms.accepts_all(&question) || !self.is_accepted(&question, sink, signals).await {
+                let retry = self.terms.next([&question], &endpoint.seen());
+                return Err(unanswered_error(&question, retry, sql, session.database.as_deref()));
+            }
+            self.terms.accepted.extend(question.answers());
         };
         if let Some(why) = why_not_chunked(&planned.plan.shown(), &planned.findings) {
             return Ok(Reply::hand_back(why));
@@ -86,13 +124,19 @@ impl Migration<'_> {
         let table = planned.plan.statements.last().and_then(|last| last.effect.names.first()).cloned();
         self.warn(&planned.plan, &planned.findings, sink);
         let early = match change.expects_rollback {
-            true => Some(self.begin_early_commit(change, session.default_database(), sink).await),
+            true => Some(self.begin_early_commit((change, &session), &planned.plan, sink).await),
             false => None,
         };
-        let request =
-            ToolRequest { values: Some(values.script), was_too_large: change.was_too_large, ..ToolRequest::default() };
-        let left = request.rows_left.clone();
+        let request = ToolRequest {
+            values: Some(values.script),
+            was_too_large: change.was_too_large,
+            fill: self.sources.fill_of(&digest),
+            fingerprints: self.sources.fingerprints.clone(),
+            ..ToolRequest::default()
+        };
+        let (left, filled) = (request.rows_left.clone(), request.filled.clone());
         let ran = self.run(planned.plan, change, endpoint, request, sink, signals).await;
+        self.sources.note_chunks(&digest, filled.take());
         let left = left.take().filter(|_| ran.as_ref().is_ok_and(|reply| reply.error.is_none()));
         let early = match early {
             Some(early) => self.finish_early_commit(early, left.as_ref().map(|left| left.changed)).await,
@@ -123,37 +167,5 @@ impl Migration<'_> {
         if let Some(stall) = WriteSet::of(Some(table), rows, row.bytes(rows)).stall(self.settings.policy.max_stall) {
             self.announce(Stall { is_past: true, ..stall }, sink).await;
         }
-    }
-
-    /// Runs a CALL in the client's session. If it only changes rows, and not too many, it is retried on conflicts with clients.
-    async fn call(
-        &mut self,
-        change: &Change,
-        session: &ToolSession,
-        endpoint: &Endpoint,
-    ) -> Result<Reply, ClientError> {
-        let planned = self
-            .plan(
-                endpoint,
-                session,
-                &change.sql,
-                &statement_id(session.default_database(), &change.sql, change.dialect),
-            )
-            .await;
-        if let Ok(planned) = &planned {
-            without_run::refuse_hanging_ddl(self.connector, self.settings, endpoint, &planned.plan).await?;
-        }
-        let call = planned.as_ref().ok().and_then(|planned| planned.plan.statements.last());
-        let may_repeat = call.is_some_and(|call| {
-            call.method() == Method::Rows
-                && call.effect.kind == Kind::Call
-                && call.rows().is_some_and(|rows| {
-                    !rows.commits_itself() && rows.routine.as_ref().is_some_and(|routine| routine.sets.is_empty())
-                })
-        });
-        let mut backend = change.backend.lock().await;
-        let reply =
-            if may_repeat { backend.until_committed(&change.sql).await } else { backend.ask(&change.sql).await };
-        Ok(reply.map_err(broken_session_failure)?)
     }
 }

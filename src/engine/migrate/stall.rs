@@ -94,7 +94,7 @@ pub(super) fn open_question(stall: &Stall, terms: &Terms, policy: &Policy) -> Op
     let id = hex::encode(&Sha256::digest(table)[..4]);
     let is_given = terms.accepts(LARGE_WRITE_SET, &id);
     let conditions = vec![(LARGE_WRITE_SET.to_owned(), stall.to_string())];
-    let must_ask = policy.confirm_large_write_set && !stall.is_past && !is_given;
+    let must_ask = (policy.confirm_large_write_set || stall.needs_consent) && !stall.is_past && !is_given;
     must_ask.then(|| Question { id, statement: "COMMIT".to_owned(), conditions })
 }
 

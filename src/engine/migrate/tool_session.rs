@@ -125,6 +125,25 @@ pub(super) async fn values_of(backend: &mut BackendConnection) -> std::io::Resul
     Ok(values)
 }
 
+/// Why a row change would mean something else in another session, which gets only the settings of [`ToolSession`].
+pub(super) async fn why_only_in_own_session(backend: &mut BackendConnection) -> Result<Option<&'static str>, Failure> {
+    /// Each condition holds in a session that has a setting which chunks cannot take over. A clock that is not set runs.
+    const SETTINGS: [(&str, &str); 5] = [
+        ("@@sql_safe_updates", "the key range of a chunk would satisfy `sql_safe_updates`"),
+        ("ABS(@@timestamp - UNIX_TIMESTAMP(SYSDATE(6))) > 1", "the session has set `timestamp`"),
+        ("@@insert_id <> 0", "the session has set `insert_id`"),
+        ("@@system_versioning_asof <> 'DEFAULT'", "the session has set `system_versioning_asof`"),
+        (
+            "@@max_join_size < @@GLOBAL.max_join_size OR @@max_sort_length <> @@GLOBAL.max_sort_length OR \
+             @@max_recursive_iterations <> @@GLOBAL.max_recursive_iterations",
+            "the session has set `max_join_size`, `max_sort_length` or `max_recursive_iterations`",
+        ),
+    ];
+    let query = format!("SELECT {}", SETTINGS.map(|(condition, _)| condition).join(", "));
+    let found = backend.values(&query).await.map_err(broken_session_failure)?.pop().unwrap_or_default();
+    Ok(SETTINGS.iter().zip(found).find(|(_, holds)| holds.as_deref() == Some("1")).map(|((_, why), _)| *why))
+}
+
 /// Whether a trigger on the plan's tables calls USER(), CONNECTION_ID() or the like. These differ in the run's session.
 pub(super) async fn triggers_use_session_identity(
     connector: &Connector,

@@ -60,7 +60,7 @@ use crate::migration::{Direction, FileSummary, Text, Unreadable};
 use crate::plan::check::{Finding, Stage, Verdict, would_never_catch_up};
 use crate::plan::files::planned::PlannedFiles;
 use crate::plan::{
-    Analyzer, LateWatch, Named, Override, Plan, PlannedStatement, Rates, SwapBack, named_in_plan, reanalyze,
+    Analyzer, LateWatch, Named, NewNames, Override, Plan, PlannedStatement, Rates, SwapBack, named_in_plan, reanalyze,
 };
 use crate::sql::{Dialect, ServerVersion, secrets};
 
@@ -96,6 +96,8 @@ pub struct Request {
     pub aside: Vec<(String, u64)>,
     /// The watches that the earlier statements of that tool need before this one.
     pub late_watches: Vec<LateWatch>,
+    /// The tables and columns that those statements have made.
+    pub made: Option<NewNames>,
     /// In a dry run of `migrate`: where the tables are as the tool's earlier statements leave them.
     pub stand_in: Option<StandIn>,
 }
@@ -150,6 +152,7 @@ impl Request {
             keeps_values: false,
             aside: Vec::new(),
             late_watches: Vec::new(),
+            made: None,
             stand_in: None,
         }
     }
@@ -226,14 +229,14 @@ pub fn plan<'a>(
         if texts.is_empty() && files.once.is_some() {
             return Ok(Planned { plan: planning.only_records(files, Vec::new()), findings, profile: planning.profile });
         }
-        Analyzer { texts: &texts, way, database, profile: &planning.profile, programs: &[] }
+        Analyzer { texts: &texts, way, database, profile: &planning.profile, programs: &[], made: None }
             .check_size()
             .map_err(unreadable)?;
         let texts = planning.expand_calls(texts, way, database).await;
-        let analyzer = Analyzer { texts: &texts, way, database, profile: &planning.profile, programs: &[] };
+        let analyzer = Analyzer { texts: &texts, way, database, profile: &planning.profile, programs: &[], made: None };
         let mut tables = planning.read_tables(analyzer.named().map_err(unreadable)?, database).await?;
         let programs = tables.program_texts();
-        let analyzer = Analyzer { programs: &programs, ..analyzer };
+        let analyzer = Analyzer { programs: &programs, made: request.made.as_ref(), ..analyzer };
         let kept = planning.keep_dropped(&analyzer, &tables).await?;
         let analyze = |catalog: &mut Catalog| {
             analyzer.analyze_with_rewrites(catalog, &planning.situation(&tables.sizes), &kept).map_err(unreadable)

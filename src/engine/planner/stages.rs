@@ -14,6 +14,7 @@ use super::{
     Choices, Request, absent, basis, client_traps, connections, guards, keep_dropped, preflight, recent_queries,
     row_checks, row_count, syntax, tables, unreadable, unreplicated, virtual_index, writer,
 };
+use crate::cluster::facts::written::written_among;
 use crate::cluster::{ClusterError, Connector, Node, Session, quote_name};
 use crate::config::Settings;
 use crate::ddl::model::Catalog;
@@ -383,6 +384,12 @@ impl<'a> Planning<'a> {
             traffic.annotate(&mut plan, graph);
         }
         Box::pin(super::rates::delays(connector, self.settings, nodes, &plan)).await.add_to(&mut plan, &tables.sizes);
+        Box::pin(plan.ask_where_written(async |tables| {
+            let written = connector.observe(self.quietest, async |session| written_among(session, &tables).await).await;
+            // What cannot be seen may be written.
+            written.unwrap_or_else(|_| tables.into_keys().collect())
+        }))
+        .await;
         Plan { check_timeout: Some(self.choices.check_timeout), ..plan }
     }
 

@@ -24,7 +24,7 @@ use crate::ddl::{
     own_values, preparation, rollback, rolling, split,
 };
 use crate::dml::{Change, Name, Routine, SessionUse, Verb, change_among};
-use crate::plan::backfill::{self, Protection, RowHistory, Transactions};
+use crate::plan::backfill::{self, NewNames, OnlineShape, Protection, RowHistory, Transactions};
 use crate::plan::estimate::work::copied_partitions;
 use crate::plan::facts::TableName;
 use crate::plan::rewrite::constant_functions::ConstantFunctions;
@@ -33,6 +33,7 @@ use crate::plan::rewrite::create_select::{
     split_create_and_insert,
 };
 use crate::plan::row_checks::round_trip::altered_values;
+use crate::plan::watch::wanted::Purpose;
 use crate::plan::{
     AlterStep, Analysis, DataCheck, DataConcerned, Deletion, Idempotence, Job, Keeps, LateCheck, Link, MethodFacts,
     Parent, PartOf, RowChangeFacts, RowWork, Rows, RowsMet, ScratchResult, SessionStep, StatementEffect, StatementRole,
@@ -59,7 +60,9 @@ impl Analysis {
         self.backfill.few = change.lists || change.named.len() < 2 && adds || change.named.is_empty();
     }
 
-    fn take_protection(&mut self, Protection { watches, unwritten, sets_several, uncopied, undermined }: Protection) {
+    fn take_protection(&mut self, protection: Protection) {
+        let Protection { watches, unwritten, sets_several, uncopied, undermined, shape, trial, reset, runs_trigger } =
+            protection;
         self.backfill.watches = watches;
         let Some(rows) = &mut self.backfill.rows else { return };
         if let Some(table) = undermined.filter(|_| rows.parts.is_some()) {
@@ -69,8 +72,26 @@ impl Analysis {
         if let Some(parts) = &mut rows.parts {
             parts.only_where = unwritten.values().cloned().reduce(|all, next| format!("{all} AND {next}"));
         }
-        rows.unwritten = if sets_several { unwritten } else { Default::default() };
-        rows.uncopied = uncopied;
+        rows.parts.iter_mut().for_each(|parts| parts.fails_alike &= !runs_trigger);
+        rows.unwritten = if sets_several || runs_trigger { unwritten } else { Default::default() };
+        rows.needs_fence = shape.is_none() && self.backfill.watches.iter().any(WantedWatch::is_for_chunks);
+        rows.archives = shape == Some(OnlineShape::Archiving);
+        (rows.uncopied, rows.trial, rows.reset, rows.fires_triggers) = (uncopied, trial, reset, runs_trigger);
+    }
+
+    /// Makes an INSERT .. SELECT the first half of an archiving, whose chunks need no watch.
+    fn begin_archiving(&mut self) {
+        let index = self.index;
+        let is_own = |watch: &WantedWatch| {
+            let is_of_chunks = matches!(watch.purpose, Purpose::Cascade { .. } | Purpose::Key { .. });
+            watch.is_for_chunks() || is_of_chunks && watch.from == index
+        };
+        self.backfill.watches.retain(|watch| !is_own(watch));
+        if let Some(rows) = &mut self.backfill.rows {
+            (rows.needs_fence, rows.uncopied) = (false, None);
+            // No row may come or change between the two statements, whatever isolation level the migration has set.
+            (rows.locks_source, rows.own_isolation) = (true, false);
+        }
     }
 }
 
@@ -148,6 +169,11 @@ impl<'c> StatementAnalyzer<'c> {
             triggers: NewTriggers::default(),
             catalog,
         }
+    }
+
+    /// The statements come after others of the same migration, which have made these names.
+    pub(crate) fn continue_after(&mut self, made: &NewNames) {
+        self.history.continue_after(made);
     }
 
     pub(crate) fn end(mut self) -> Vec<Analysis> {
@@ -496,6 +522,9 @@ impl<'c> StatementAnalyzer<'c> {
             ..RowWork::default()
         });
         let protection = self.history.record_row_change(analysis, change.as_ref(), self.catalog);
+        if let (Some(OnlineShape::Archiving), Some(insert)) = (protection.shape, self.analyses.last_mut()) {
+            insert.begin_archiving();
+        }
         analysis.take_protection(protection);
         if let Some(change) = &change {
             analysis.record_row_change(change, database);

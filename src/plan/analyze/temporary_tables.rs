@@ -11,11 +11,26 @@ use crate::plan::Analysis;
 use crate::plan::facts::TableName;
 use crate::sql::{Dialect, Span, spliced, tokens};
 
+/// Accepting this code lets an ordinary table, which other sessions can read, stand in for a temporary one.
+pub(crate) const TEMPORARY_TABLE: &str = "temporary-table";
+
+/// The question for a statement that creates such a stand-in.
+pub(crate) fn why_stand_in_needs_consent(analysis: &Analysis) -> Option<Reason> {
+    let written = analysis.source.written.as_ref().filter(|_| analysis.effect.kind == Kind::CreateTable)?;
+    let Body::CreateTable(create) = parse(written, analysis.dialect).body else { return None };
+    let text = format!(
+        "A migration runs in several sessions, so an ordinary table stands in for this temporary one. Its rows reach every node \
+         and the binary log, and other sessions can read them. It stays if the run is aborted. If it holds nothing secret: \
+         --accept {TEMPORARY_TABLE}."
+    );
+    create.temporary.then(|| Reason::new(TEMPORARY_TABLE, text))
+}
+
 /// Why a temporary table cannot be made as it is written; `None` for all other statements.
 pub(crate) fn why_temporary_refused(tree: &Statement) -> Option<Reason> {
     let makes = matches!(&tree.body, Body::CreateTable(create) if create.temporary);
     makes.then(|| Reason::new(
-        "temporary-table",
+        TEMPORARY_TABLE,
         "A temporary table is only there for the session that makes it, and the statements run in several. There is a \
          table of this name, or it has partitions or a foreign key, so no other table can stand for it. Give it \
          another name, and leave out TEMPORARY.",
@@ -87,8 +102,14 @@ mod tests {
         let before =
             Catalog::from_dump("USE d; CREATE TABLE a (n INT); CREATE TABLE b (n INT)", profile.settings.clone());
         let texts = [Text::new("-e", "CREATE TEMPORARY TABLE tmp (n INT); DROP TABLE a, b")];
-        let analyzer =
-            Analyzer { texts: &texts, way: Direction::Up, database: Some("d"), profile: &profile, programs: &[] };
+        let analyzer = Analyzer {
+            texts: &texts,
+            way: Direction::Up,
+            database: Some("d"),
+            profile: &profile,
+            programs: &[],
+            made: None,
+        };
         let parts = Replacements::from([(2, vec!["DROP TABLE a".to_owned(), "DROP TABLE b".to_owned()])]);
         let analyses = analyzer.analyze(&mut before.clone(), &parts).unwrap().statements;
         assert_eq!(

@@ -8,7 +8,7 @@ use crate::ddl::ast::Kind;
 use crate::ddl::model::Catalog;
 use crate::ddl::{Reason, ServerProfile};
 use crate::migration::{Direction, FileSummary, Framework, Run, Runs, Text, Unreadable};
-use crate::plan::{Analyses, Analysis, Named, PartOf, Plan, Replacements, StatementRole};
+use crate::plan::{Analyses, Analysis, Named, NewNames, PartOf, Plan, Replacements, StatementRole};
 use crate::sql::{self, Position};
 use crate::usage::Program;
 
@@ -27,6 +27,8 @@ pub struct Analyzer<'a> {
     pub profile: &'a ServerProfile,
     /// The views, triggers and routines that exist before the first statement, as far as they are known.
     pub programs: &'a [Program],
+    /// Under `migrate`: what the tool's earlier statements have made.
+    pub made: Option<&'a NewNames>,
 }
 
 impl Analyzer<'_> {
@@ -36,6 +38,7 @@ impl Analyzer<'_> {
     /// The first place that cannot be planned at all: see [`crate::migration::MigrationFile::each`]; and text that is not SQL.
     pub fn analyze(&self, catalog: &mut Catalog, instead: &Replacements) -> Result<Analyses, Unreadable> {
         let mut analyzer = StatementAnalyzer::new(catalog, self.programs, self.profile);
+        self.made.into_iter().for_each(|made| analyzer.continue_after(made));
         let files = self.visit_statements(instead, |input| analyzer.add_statement(input))?;
         Ok(Analyses { statements: analyzer.end(), files })
     }
@@ -232,7 +235,8 @@ pub(crate) fn analyzed(
     profile: &ServerProfile,
 ) -> Vec<Analysis> {
     let texts = [Text::new("-e", sql)];
-    let analyzer = Analyzer { texts: &texts, way: Direction::Up, database: Some(database), profile, programs: &[] };
+    let analyzer =
+        Analyzer { texts: &texts, way: Direction::Up, database: Some(database), profile, programs: &[], made: None };
     analyzer.analyze(catalog, &Replacements::new()).unwrap().statements
 }
 
@@ -255,8 +259,14 @@ mod tests {
             ("CREATE PROCEDURE p() DELETE FROM a; CREATE OR REPLACE PROCEDURE p() DELETE FROM b; CALL P()", "d.b"),
         ] {
             let texts = [Text::new("-e", sql)];
-            let analyzer =
-                Analyzer { texts: &texts, way: Direction::Up, database: Some("d"), profile: &profile, programs: &[] };
+            let analyzer = Analyzer {
+                texts: &texts,
+                way: Direction::Up,
+                database: Some("d"),
+                profile: &profile,
+                programs: &[],
+                made: None,
+            };
             let named = analyzer.named().unwrap().tables;
             assert_eq!(named.iter().map(ToString::to_string).collect::<Vec<_>>().join(" "), expected);
             let analyses = analyzed(sql, "d", &mut Catalog::new(profile.settings.clone()), &profile).into_iter();

@@ -181,8 +181,14 @@ mod tests {
         profile.set("system_time_zone", "UTC");
         let mut catalog = Catalog::from_dump(TABLES, profile.settings.clone());
         let texts = [Text::new("-e", sql.to_owned())];
-        let analyzer =
-            Analyzer { texts: &texts, way: Direction::Up, database: Some("d"), profile: &profile, programs: &[] };
+        let analyzer = Analyzer {
+            texts: &texts,
+            way: Direction::Up,
+            database: Some("d"),
+            profile: &profile,
+            programs: &[],
+            made: None,
+        };
         let analyses = analyzer
             .analyze_deterministic(&mut catalog, &BTreeMap::new(), &mut Replacements::new())
             .unwrap()

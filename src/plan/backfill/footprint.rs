@@ -7,9 +7,12 @@ use super::trigger_assignments::assigned_by_trigger;
 use crate::ddl::ast::{Kind, ReferentialAction, Statement};
 use crate::ddl::model::{Catalog, ForeignKey, Lookup, Table};
 use crate::dml::Verb;
-use crate::sql::{Dialect, TableName, tokens};
+use crate::sql::{Dialect, TableName, TokenKind, tokens};
 use crate::usage::{Known, Program, Thing, Use, Uses, lower};
 use crate::verify::ObjectKind;
+
+/// The words by which a statement moves a sequence on.
+pub(crate) const SEQUENCE_WORDS: [&str; 3] = ["NEXT", "NEXTVAL", "SETVAL"];
 
 /// The views, triggers and routines that the statements so far leave.
 #[derive(Clone, Debug, Default)]
@@ -67,7 +70,11 @@ pub(crate) struct RowFootprint {
     pub(crate) uses: Uses,
     /// The writes that the statement does not name itself: those of views, triggers, routines and cascades.
     pub(crate) side_effects: BTreeSet<(TableName, Verb)>,
+    /// Those of them that are no cascades.
+    pub(crate) written_by_programs: BTreeSet<(TableName, Verb)>,
     pub(crate) runs_trigger: bool,
+    /// A trigger or routine draws from a sequence, or uses a variable. ROLLBACK undoes neither.
+    pub(crate) outlasts_rollback: bool,
     /// The columns that those triggers may assign in the rows for which they run.
     pub(crate) assigned_by_triggers: BTreeSet<(TableName, String)>,
     /// Databases in which it may read anything, because it uses something there whose text is not known.
@@ -133,7 +140,12 @@ impl RowFootprint {
             more.written.extend(verbs.flat_map(|(_, verb)| more.tables.iter().map(|table| (table.clone(), *verb))));
         }
         self.runs_trigger |= program.on.is_some();
+        self.outlasts_rollback |= tokens(&program.text, program.dialect).iter().any(|token| {
+            let is_user_variable = token.kind == TokenKind::Variable && !token.text(&program.text).starts_with("@@");
+            is_user_variable || token.is_any(&program.text, &SEQUENCE_WORDS)
+        });
         self.side_effects.extend(more.written.iter().cloned());
+        self.written_by_programs.extend(more.written.iter().cloned());
         self.uses.add(more);
     }
 

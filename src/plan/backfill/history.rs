@@ -9,14 +9,14 @@ use std::sync::Arc;
 use super::definition_fills::fill_by_definition;
 use super::footprint::{RowFootprint, StoredPrograms};
 use super::implied::{Assignments, implied_changes};
+use super::online::OnlineShape;
 use super::removals::{Removed, Renames, removed_by};
 use super::targets::Unfilled;
 use super::transactions::tables;
 use crate::ddl::KEPT_PREFIX;
 use crate::ddl::ast::{Kind, Statement};
 use crate::ddl::model::{Applied, Catalog, Column, Lookup, Table};
-use crate::dml::{Change, Chunks, KeyKind, UpdateShape, Verb, deletes_only_listed, updated_columns};
-use crate::plan::Analysis;
+use crate::dml::{Change, Chunks, KeyKind, Selection, UpdateShape, Verb, deletes_only_listed, updated_columns};
 use crate::plan::facts::TableName;
 use crate::plan::shadow_table::parent_of;
 use crate::plan::watch::moved_columns::ColumnMove;
@@ -26,6 +26,7 @@ use crate::plan::watch::replay::{
 };
 use crate::plan::watch::source_check::{Chain, plan_checked_replay};
 use crate::plan::watch::wanted::{Purpose, Replayed, WantedWatch, Writes};
+use crate::plan::{Analysis, Trial};
 use crate::sql::{Dialect, abridged, quote_name};
 use crate::usage::{Program, Reading, Uses, known_columns, lower, uses};
 
@@ -43,9 +44,19 @@ pub(crate) struct RowHistory {
     pub(super) added: Added,
     /// The columns that have been dropped or renamed, so that no trigger can name them.
     pub(super) gone_columns: BTreeSet<ColumnName>,
-    unfilled: Unfilled,
+    pub(super) unfilled: Unfilled,
+    /// What a migration tool has made before these statements. It is in `today`, and clients do not know it.
+    made_before: NewNames,
     /// What the last statement has removed, each with the number of an earlier one that has read it.
     pub(in crate::plan) exposed: Vec<(Removed, usize)>,
+}
+
+/// The tables and columns that a migration has made so far. A tool's next statement is planned alone, and gets them in this form.
+#[derive(Clone, Debug, Default)]
+pub struct NewNames {
+    tables: BTreeSet<TableName>,
+    columns: Added,
+    unfilled: Unfilled,
 }
 
 /// What a row change needs so that no write of a client is lost.
@@ -60,6 +71,12 @@ pub(crate) struct Protection {
     pub(crate) uncopied: Option<String>,
     /// A table that the statement reads, and that its own triggers or cascades change. Later chunks would see other rows there.
     pub(crate) undermined: Option<TableName>,
+    /// Why its chunks need no fence.
+    pub(crate) shape: Option<OnlineShape>,
+    pub(crate) trial: Trial,
+    /// The UPDATE that takes it back.
+    pub(crate) reset: Option<String>,
+    pub(crate) runs_trigger: bool,
 }
 
 impl RowHistory {
@@ -75,7 +92,26 @@ impl RowHistory {
             added: BTreeMap::new(),
             gone_columns: BTreeSet::new(),
             unfilled: Unfilled::default(),
+            made_before: NewNames::default(),
             exposed: Vec::new(),
+        }
+    }
+
+    /// Goes on after statements that have made these names.
+    pub(crate) fn continue_after(&mut self, made: &NewNames) {
+        (self.added, self.unfilled, self.made_before) = (made.columns.clone(), made.unfilled.clone(), made.clone());
+    }
+
+    /// What the statements so far have made. `catalog` is the schema that they leave.
+    pub(in crate::plan) fn new_names(&self, catalog: &Catalog) -> NewNames {
+        let tables = catalog.tables().filter_map(|it| Some(lower(&TableName::new(it.database.as_ref()?, &it.name))));
+        let is_new = |table: &TableName| {
+            !self.may_clients_write(table, None) && !self.may_clients_write(self.renames.origin(table).0, None)
+        };
+        NewNames {
+            tables: tables.filter(is_new).collect(),
+            columns: self.added.iter().map(|(place, column)| (place.clone(), column.as_added_before())).collect(),
+            unfilled: self.unfilled.as_made_before(),
         }
     }
 
@@ -89,7 +125,12 @@ impl RowHistory {
     }
 
     /// Whether clients may write to a table or column: its name existed before the migration, even if it was reassigned since.
-    pub(super) fn may_clients_write(&self, table: &TableName, column: Option<&str>) -> bool {
+    pub(in crate::plan) fn may_clients_write(&self, table: &TableName, column: Option<&str>) -> bool {
+        let NewNames { tables, columns, .. } = &self.made_before;
+        if tables.contains(table) || column.is_some_and(|it| columns.contains_key(&(table.clone(), it.to_lowercase())))
+        {
+            return false;
+        }
         let Some(table) = self.written.get(table).filter(|it| !it.table.starts_with(KEPT_PREFIX)) else { return false };
         match self.today.table(Some(&table.database), &table.table) {
             Lookup::Known(known) => known.incomplete || column.is_none_or(|column| known.column(column).is_some()),
@@ -107,7 +148,8 @@ impl RowHistory {
     ) -> Protection {
         let named = change.map(|change| tables(&change.named, analysis.source.database.as_deref())).unwrap_or_default();
         self.written.extend(named.iter().map(|name| (lower(name), name.clone())));
-        let new = self.row_change(analysis, change, catalog);
+        let mut new = self.row_change(analysis, change, catalog);
+        new.archives = self.archiving_insert(&new);
         let parts = analysis.backfill.rows.as_ref().and_then(|rows| rows.parts.as_ref());
         let is_read = |name: &&TableName| {
             let is_changed = new.footprint.side_effects.iter().any(|(table, _)| *table == lower(name));
@@ -125,12 +167,35 @@ impl RowHistory {
         let removed = self.overwritten_by(&new, catalog);
         self.note_exposures(&removed, Some(&new));
         let mut watches = self.watches_before_removal(analysis.index, &removed, Some(&new));
-        watches.extend(self.watch_for_target(&new, !unwritten.is_empty() && unwritten.len() == new.sets.len()));
-        watches.extend(parts.and_then(|parts| self.watch_for_natural_key(analysis.index, parts)));
+        watches.extend(self.watch_for_target(&new));
+        watches.extend(self.fences_for_reliance(&new));
+        let only_where_null = new.backfill.as_ref().and_then(Backfill::only_where_null);
+        let is_told_apart = |column: &str| unwritten.contains_key(column) || only_where_null == Some(column);
+        watches.extend(parts.and_then(|_| self.fence_for_new_values(&new, is_told_apart)));
+        let changed = new.tables.first().map(|table| self.as_written(table));
+        let table = changed.as_ref().and_then(|it| catalog.table(Some(&it.database), &it.table).table());
+        let table = table.filter(|_| parts.is_some());
+        let mut protection = Protection {
+            sets_several: new.sets.len() > 1,
+            trial: table.map(|table| self.trial_of(analysis, &new, table, catalog)).unwrap_or_default(),
+            reset: changed.as_ref().zip(table).and_then(|(name, table)| self.reset_of(&new, name, table)),
+            runs_trigger: new.footprint.runs_trigger,
+            shape: None,
+            watches,
+            unwritten,
+            uncopied,
+            undermined,
+        };
         self.unfilled.follow(&new);
-        let sets_several = new.sets.len() > 1;
         self.changes.push(new);
-        Protection { watches, unwritten, sets_several, uncopied, undermined }
+        if let Some((parts, table)) = parts.zip(table) {
+            let (shape, watches) = self.online_shape(analysis, parts, table);
+            let key = self.watch_for_natural_key(analysis.index, parts);
+            let walks_unwatched = matches!(shape, Some(OnlineShape::NewColumns | OnlineShape::Idempotent));
+            protection.watches.extend(watches.into_iter().chain(key.filter(|_| walks_unwatched)));
+            protection.shape = shape;
+        }
+        protection
     }
 
     fn row_change(&self, analysis: &Analysis, change: Option<&Change>, catalog: &Catalog) -> RowChange {
@@ -189,6 +254,10 @@ impl RowHistory {
         let parents = |(table, name): (&Arc<Table>, _)| {
             table.foreign_keys.iter().map(|key| lower(&parent_of(name, key))).collect()
         };
+        let is_selected_in_one_table = |change: &Change| {
+            let is_plain = rows.is_some_and(|rows| rows.parts.is_some());
+            is_plain && change.named.len() == 1 + usize::from(change.verb.inserts())
+        };
         let key = |parts: &Chunks| parts.key.iter().map(|column| column.name.to_lowercase()).collect();
         RowChange {
             statement: analysis.index,
@@ -205,6 +274,8 @@ impl RowHistory {
             parents: own.zip(changed.first()).map(parents).unwrap_or_default(),
             transaction: rows.and_then(|rows| rows.transaction),
             walked: rows.and_then(|rows| rows.parts.as_ref()).map(|parts| (lower(&parts.table), key(parts))),
+            selection: change.filter(|it| is_selected_in_one_table(it)).and_then(|_| Selection::of(sql, dialect)),
+            archives: None,
             backfill,
             moved,
             ended: None,
@@ -272,7 +343,7 @@ impl RowHistory {
     }
 
     /// Blocks client writes until the backfill has filled a new table or column that reuses a name which the application writes to.
-    fn watch_for_target(&self, change: &RowChange, skips_written_rows: bool) -> Option<WantedWatch> {
+    fn watch_for_target(&self, change: &RowChange) -> Option<WantedWatch> {
         let table = change.tables.first().filter(|table| self.may_clients_write(table, None))?;
         let new_table = self.unfilled.creating_statement(table).filter(|_| change.copies_rows);
         let is_theirs = |((table, column), _): &(&ColumnName, usize)| self.may_clients_write(table, Some(column));
@@ -281,11 +352,11 @@ impl RowHistory {
         let (from, what) = match (new_table, new_column) {
             // No trigger can be made before its table.
             (Some(created), _) => (created + 1, table.to_string()),
-            (_, Some(((_, column), added))) => (added, format!("`{column}` of {table}")),
+            (_, Some(((_, column), added))) => (added.max(1), format!("`{column}` of {table}")),
             _ => return None,
         };
         // All writes are blocked: a trigger cannot detect one that reads the unfilled column, or stores its initial value.
-        let (purpose, fenced) = (Purpose::Target { what, skips_written_rows }, Writes::all());
+        let (purpose, fenced) = (Purpose::Target { what, is_table: new_table.is_some() }, Writes::all());
         Some(WantedWatch { table, from, until: change.statement, purpose, fenced, replay: None })
     }
 

@@ -5,7 +5,7 @@
 //! prolong, `plan/shadow_table/swaps.rs` swaps the tables together, or asks.
 
 use super::cascading_parents::{Held, cascading_writes};
-use crate::ddl::model::{Catalog, ColumnId, ForeignKey, Table};
+use crate::ddl::model::{Catalog, ColumnId, ForeignKey, Key, Table};
 use crate::plan::Analysis;
 use crate::plan::facts::TableName;
 use crate::plan::shadow_table::{joins_alike, parent_of};
@@ -38,7 +38,13 @@ pub(in crate::plan) fn key_gaps(analyses: &[Analysis], at: usize) -> Vec<KeyGap<
     });
     let unique = before.keys.iter().filter(|key| key.kind.is_unique()).filter_map(|key| {
         let columns: Vec<ColumnId> = key.parts.iter().map(|part| part.column).collect();
-        gap(&key.name, None, &columns, &|later| later.unique_keys_within(&columns).next().is_some())
+        let has_key = |later: &Table| later.unique_keys_within(&columns).next().is_some();
+        // The index may come back with further columns.
+        let has_wider_key = |later: &Table| {
+            let is_wider = |it: &Key| it.kind.is_unique() && columns.iter().all(|column| it.has_column(*column));
+            has_key(later) || later.keys.iter().any(is_wider)
+        };
+        gap(&key.name, None, &columns, &has_key).or_else(|| gap(&key.name, None, &columns, &has_wider_key))
     });
     foreign.chain(unique).collect()
 }

@@ -1,20 +1,18 @@
 //! Row changes in a migration: their transactions, and what becomes of the writes of clients meanwhile.
 //!
-//! # Replay or fence
+//! `online` lists the statements whose chunks need no fence, and `trial` those that cannot fail half-way.
+//!
+//! # When a source goes
 //!
 //! | your migration | what happens | the plan says |
 //! |---|---|---|
-//! | UPDATEs fill only new columns, or one column where it is NULL. They can be chunked and use no variables, and no other statement touches their columns. | a replay | `backfill-replayed` |
+//! | UPDATEs fill only new columns, or one column where it is NULL. They can be chunked, use no variables and fire no trigger, and no other statement touches their columns. | a replay | `backfill-replayed` |
 //! | A long INSERT .. SELECT moves columns of one table into a new table, which has an index on the source's primary key. | a replay, which first deletes the earlier copies of those rows | `backfill-replayed` |
-//! | Any other backfill, and a short one on a table with triggers. | a fence on the source, until that is gone | `writes-fenced` |
-//! | Over 50,000 rows are copied from a source that is still in use, and no replay is possible. | refused: remove the source in a later migration | `copied-meanwhile` |
+//! | Any other backfill. | a fence on the source, until that is gone | `writes-fenced` |
 //!
 //! The *source* is all that the backfill reads, also through views, routines, triggers and generated columns. If `schema` cannot
 //! parse one of these, it counts the whole database. It creates no triggers where no write can be lost: for example, when the
-//! updated table itself is dropped, or a second UPDATE sets the same columns.
-//!
-//! The fence on a column rejects only writes that store something in it, or change the key. An INSERT that leaves it at its default passes, and may
-//! miss the last replay. Its row is then what the same INSERT gives after the DROP.
+//! updated table itself is dropped. A cascade fires no trigger, so the parents that cascade into a source get a fence in either case.
 //!
 //! # Filling under an old name
 //!
@@ -23,9 +21,7 @@
 //! Until then clients get error 1146. After `abort` it keeps the temporary name. This works only if nothing but the table's own
 //! indexes and ALTERs stands between CREATE TABLE and INSERT .. SELECT, and each of these statements names the table once.
 //!
-//! A new **column** is not fenced if its backfill has over 50,000 rows. The backfill skips the rows in which a client has already
-//! stored a value (`skips-written-rows`). It recognises them because they no longer hold the default. If the default cannot show
-//! that, the migration is refused (`copied-meanwhile`).
+//! A new **column** is fenced until it is filled.
 
 mod cascading_parents;
 mod definition_fills;
@@ -35,6 +31,7 @@ mod history;
 mod implied;
 pub(super) mod key_gaps;
 mod locks;
+mod online;
 pub(super) mod removals;
 mod safe_pairs;
 mod source_columns;
@@ -42,11 +39,14 @@ mod sources;
 mod targets;
 pub(super) mod timestamps;
 mod transactions;
+mod trial;
 mod trigger_assignments;
 pub(super) mod trigger_gaps;
 
+pub use history::NewNames;
 pub(super) use history::{Protection, RowHistory};
 pub(super) use locks::fence_locked_tables;
 pub(crate) use locks::locked_tables;
+pub(crate) use online::OnlineShape;
 pub(crate) use source_columns::SourceColumn;
 pub(super) use transactions::{Transactions, group_into_transactions, needs, plan_chunks, tables, write_set_rows};

@@ -17,7 +17,9 @@ pub(super) fn is_safe(earlier: &RowChange, removed: &Removed, later: Option<&Row
         // A DELETE keeps nothing of what it has read. The later statement removes only what it would have removed had the
         // client come first.
         (_, Some(_)) if earlier.verb == Some(Verb::Delete) && !earlier.footprint.runs_trigger => true,
-        // The same in two statements: the first has only listed the keys of the rows that the DELETE removes.
+        // Archiving: each row is copied and deleted in one transaction.
+        (_, Some(later)) if later.archives == Some(earlier.statement) => true,
+        // A DELETE in two statements: the first has only listed the keys of the rows that the DELETE removes.
         (None, Some(later)) if fills_deletion_list(earlier, later) => true,
         // What was derived from a row is deleted with it, unless the derived values choose the rows that are deleted.
         (None, Some(later)) => stays_in_its_row && !earlier.written_columns().any(|place| later.reads(&place)),

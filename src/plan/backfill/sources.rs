@@ -1,6 +1,6 @@
 //! The watches that keep the source of a backfill, from the row change that reads it to the statement that removes it.
 
-use super::cascading_parents::{Held, cascading_writes};
+use super::cascading_parents::Held;
 use super::history::RowHistory;
 use super::removals::Removed;
 use super::safe_pairs::is_safe;
@@ -8,9 +8,8 @@ use crate::ddl::model::Column;
 use crate::dml::Verb;
 use crate::plan::FencedSource;
 use crate::plan::facts::TableName;
-use crate::plan::watch::new_column::non_default_condition;
 use crate::plan::watch::replay::{RowChange, changed_condition};
-use crate::plan::watch::wanted::{Purpose, Remover, Replayed, WantedWatch, Writes};
+use crate::plan::watch::wanted::{Purpose, Remover, WantedWatch, Writes};
 use crate::usage::Use;
 
 /// A statement removes what an `earlier` row change has read, and a client's write in between would be lost.
@@ -59,18 +58,16 @@ impl RowHistory {
             let (what, fenced) = match &gone.column {
                 Some(column) => {
                     let update = Some(changed_condition([&column.name].into_iter().chain(&key)));
-                    let insert = Some(non_default_condition(column));
                     // The copy of a deleted row would live on.
                     let delete = is_moved.then(|| "TRUE".to_owned());
-                    (format!("`{}` of {table}", column.name), Writes { insert, update, delete })
+                    (format!("`{}` of {table}", column.name), Writes { update, delete, ..Writes::all() })
                 }
                 None => (table.to_string(), Writes::all()),
             };
             // `since` is the first statement of a watch on the source itself.
-            let purpose = |since, in_use| Purpose::Source {
+            let purpose = |since| Purpose::Source {
                 what: what.clone(),
                 for_good: gone.for_good,
-                in_use,
                 by: later.map_or(Remover::SchemaChange, |_| Remover::RowChange),
                 comparable: match since {
                     Some(from) => self.comparable(from, &gone, &key, &fenced),
@@ -87,38 +84,33 @@ impl RowHistory {
                 from = if is_own { *until } else { from };
                 // An UPDATE or a DELETE that would need a replay must not pass during the last one.
                 let Writes { update, delete, .. } = catch_up.writes.clone();
-                if earlier.moved.as_ref().is_some_and(|moved| moved.follows_key) {
-                    // The cascade could move a copy into a range whose chunk is still to come, and make it fail.
-                    add_once(&mut watches, self.watch_for_walked_key(earlier));
-                }
-                Some(WantedWatch {
+                add_once(&mut watches, self.watch_for_cascading_key(earlier));
+                let watch = WantedWatch {
                     table: self.as_written(&catch_up.table),
                     from: catch_up.from,
                     until: *until,
-                    purpose: purpose(is_own.then_some(catch_up.from), gone.is_replaced),
+                    purpose: purpose(is_own.then_some(catch_up.from)),
                     fenced: match (is_own, &gone.column) {
                         (true, None) => Writes::all(),
                         (true, Some(_)) => Writes { update, delete, ..fenced.clone() },
                         (false, _) => Writes { update, ..Writes::default() },
                     },
-                    replay: Some(Replayed {
-                        replay: catch_up.replay.clone(),
-                        statements: catch_up.statements.clone(),
-                        watched: catch_up.writes.clone(),
-                        client_values: catch_up.client_values.clone(),
-                    }),
-                })
+                    replay: Some(catch_up.clone().into()),
+                };
+                let parents = if is_own { self.watches_for_cascades(&watch, &gone, &key) } else { Vec::new() };
+                add_once(&mut watches, [watch].into_iter().chain(parents));
+                None
             } else {
                 // The fence may be on another table than the chunks walk, or may outlast a column of their key.
                 let is_held = |(walked, columns): &(TableName, Vec<String>)| {
                     *walked == gone.table && (gone.column.is_none() || columns.iter().all(|it| key.contains(it)))
                 };
-                let is_needed = gone.for_good && !earlier.walked.as_ref().is_some_and(is_held);
+                let is_needed = !earlier.walked.as_ref().is_some_and(is_held);
                 if is_needed { self.watch_for_walked_key(earlier) } else { None }
             };
             add_once(&mut watches, unmerged);
             if from < index {
-                let purpose = purpose(Some(from), gone.is_replaced || earlier.verb.is_none() || is_moved);
+                let purpose = purpose(Some(from));
                 let fence = WantedWatch { table, from, until: index, purpose, fenced, replay: None };
                 let parents = self.watches_for_cascades(&fence, &gone, &key);
                 [fence].into_iter().chain(parents).for_each(|watch| watch.merge_into(&mut watches));
@@ -134,17 +126,7 @@ impl RowHistory {
             Some(column) => key.iter().cloned().chain([column.name.to_lowercase()]).collect(),
             None => known.iter().flat_map(|table| table.columns.iter().map(|it| it.name.to_lowercase())).collect(),
         };
-        let parents =
-            cascading_writes(&self.today, &fence.table, Held { rows: fence.fenced.delete.is_some(), columns });
-        let is_open =
-            |(parent, _): &(TableName, Writes)| source.for_good && (*parent != fence.table || source.column.is_some());
-        let watch = |(table, fenced)| WantedWatch {
-            table,
-            fenced,
-            purpose: Purpose::Cascade { into: fence.table.clone() },
-            ..fence.clone()
-        };
-        parents.into_iter().filter(is_open).map(watch).collect()
+        self.fences_on_parents(fence, Held { rows: fence.fenced.delete.is_some(), columns })
     }
 
     /// The key columns that a fence on a source in `table` holds. A row that got another key could pass the chunks of `reader`.
@@ -160,6 +142,12 @@ impl RowHistory {
         key.dedup();
         key.retain(|column| !self.gone_columns.contains(&(table.clone(), column.clone())));
         key
+    }
+
+    /// The fence on the key of a move whose copies follow that key by a cascade. It could move a copy into a range whose chunk is
+    /// still to come, and make that fail.
+    pub(super) fn watch_for_cascading_key(&self, insert: &RowChange) -> Option<WantedWatch> {
+        insert.moved.as_ref().filter(|moved| moved.follows_key).and_then(|_| self.watch_for_walked_key(insert))
     }
 
     /// The fence on the key that the chunks of `reader` follow.
@@ -207,6 +195,10 @@ impl RowHistory {
     }
 }
 
-fn add_once(watches: &mut Vec<WantedWatch>, watch: Option<WantedWatch>) {
-    watches.extend(watch.filter(|watch| !watches.contains(watch)));
+fn add_once(watches: &mut Vec<WantedWatch>, more: impl IntoIterator<Item = WantedWatch>) {
+    for watch in more {
+        if !watches.contains(&watch) {
+            watches.push(watch);
+        }
+    }
 }

@@ -29,6 +29,21 @@ impl Unfilled {
         }
     }
 
+    /// The same for a plan that begins after the statements which have made these.
+    pub(super) fn as_made_before(&self) -> Self {
+        Self {
+            columns: self.columns.iter().map(|(place, column)| (place.clone(), column.as_added_before())).collect(),
+            tables: self.tables.keys().map(|table| (table.clone(), 0)).collect(),
+        }
+    }
+
+    /// The tables and columns that statement `index` has made.
+    pub(super) fn made_by(&self, index: usize) -> impl Iterator<Item = (&TableName, Option<&str>)> {
+        let tables = self.tables.iter().filter(move |(_, made_by)| **made_by == index).map(|(table, _)| (table, None));
+        let columns = self.columns.iter().filter(move |(_, column)| column.added_by == index);
+        tables.chain(columns.map(|((table, column), _)| (table, Some(column.as_str()))))
+    }
+
     pub(super) fn add_table(&mut self, index: usize, table: TableName) {
         self.tables.insert(table, index);
     }

@@ -242,7 +242,7 @@ pub(crate) fn group_into_transactions(analyses: &mut [Analysis]) {
             let Some(rows) = &mut analysis.backfill.rows else { continue };
             let open = rows.transaction;
             let mut unit = Unit { index, open, few: few && open.is_none() && rows.routine.is_none(), count: 1, length };
-            if let Some(last) = last.take().filter(|last: &Unit| last.shares_transaction_with(&unit)) {
+            if let Some(last) = last.take().filter(|last: &Unit| rows.archives || last.shares_transaction_with(&unit)) {
                 unit = Unit { index: last.index, count: last.count + 1, length: last.length + length, ..unit };
             }
             rows.unit = unit.index;

@@ -1,5 +1,5 @@
 //! The time in which a table has no working trigger, because one statement drops or breaks it, and a later one
-//! creates its successor. A write in between would miss both, so a brief gap gets a fence.
+//! creates its successor. A write in between would miss both, so the gap gets a fence.
 
 use crate::ddl::Reason;
 use crate::ddl::ast::Kind;

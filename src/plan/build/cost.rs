@@ -4,8 +4,8 @@ use super::size::Size;
 use crate::ddl::{Moves, Reason};
 use crate::plan::estimate::backfill_seconds;
 use crate::plan::{
-    Analysis, COPY_STALL_SECONDS, Decision, Deletion, Estimate, Job, Method, Rolling, RowChangeFacts, Situation, Split,
-    SplitStatement, StatementRole, roll_seconds,
+    Analysis, COPY_STALL_SECONDS, Decision, Deletion, Estimate, Job, Method, Rolling, RowChangeFacts, RowWork,
+    Situation, Split, SplitStatement, StatementRole, Trial, roll_seconds,
 };
 use crate::reason_code::ReasonCode;
 use crate::text::seconds;
@@ -25,9 +25,11 @@ pub(super) fn estimate_row_change(
     let of_table = size.amount.map_or(0.0, |amount| backfill_seconds(amount, &situation.rates));
     let seconds = of_table * rows.saturating_mul(fan_out) as f64 / in_table.max(1) as f64;
     let is_chunked = decision.reasons.iter().any(|reason| reason.is(ReasonCode::InChunks));
-    let has_trial = is_chunked
-        && !analysis.has_triggers(situation.sizes)
-        && work.iter().flat_map(|work| &work.parts).any(|parts| !parts.fails_alike);
+    let is_tried = |work: &RowWork| {
+        let may_be_tried = work.trial == Trial::Complete || !work.archives && !analysis.has_triggers(situation.sizes);
+        may_be_tried && work.parts.as_ref().is_some_and(|parts| !parts.fails_alike)
+    };
+    let has_trial = is_chunked && work.as_ref().is_some_and(is_tried);
     let is_one_write_set = !is_chunked && work.as_ref().is_some_and(|work| work.routine.is_none());
     Estimate {
         rows: size.rows,

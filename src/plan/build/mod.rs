@@ -8,8 +8,8 @@ mod verdict;
 use std::collections::BTreeMap;
 
 use cost::{estimate_row_change, estimate_schema_change, job_on, node_seconds, proposal, split};
-pub(crate) use row_change::LARGE_WRITE_SET;
 use row_change::{IN_TRANSACTION, is_large};
+pub(crate) use row_change::{LARGE_WRITE_SET, NO_ROLLBACK};
 use size::{Size, count_added_rows, size};
 use verdict::verdict;
 pub(crate) use verdict::{PURGE_STOPS, ROWS_UNCHECKED};
@@ -148,6 +148,7 @@ fn planned(mut analysis: Analysis, decision: Decision, situation: &Situation<'_>
         old_texts: None,
         late_checks,
         watches: Vec::new(),
+        if_written: Vec::new(),
         verify_rows: Vec::new(),
         dependents: analysis.dependents,
         idle: matches!(analysis.role, StatementRole::Session | StatementRole::LeftOut(_)),

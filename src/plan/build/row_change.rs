@@ -1,17 +1,21 @@
-//! Decides whether a row change runs whole, in chunks, or not at all.
+//! Decides whether a row change runs whole, in chunks, or not at all, under `apply` and `migrate` alike. Chunks get a fence unless
+//! `backfill/online.rs` lists their shape.
 
 use super::size::Size;
 use crate::ddl::Reason;
 use crate::plan::facts::TableName;
 use crate::plan::{
     Analysis, Decision, Deletion, MAX_ROWS_PER_TRANSACTION, MIN_CHUNK_ROWS, Method, Policy, Rolling, RowChangeFacts,
-    Situation, max_unchunked_rows,
+    Situation, Trial, max_unchunked_rows,
 };
 use crate::reason_code::ReasonCode;
 use crate::sql::is_withheld;
 
 /// Accepting this code lets one transaction change any number of rows.
 pub(crate) const LARGE_WRITE_SET: &str = "large-write-set";
+
+/// Accepting this code lets a row change commit in chunks that stay if it fails, or if its transaction is rolled back.
+pub(crate) const NO_ROLLBACK: &str = "no-rollback";
 
 pub(super) const IN_TRANSACTION: &str = "it stands between BEGIN and COMMIT";
 
@@ -72,6 +76,17 @@ pub(super) fn decide_row_change(analysis: &Analysis, size: Size, situation: &Sit
             Decision { open: vec![LARGE_WRITE_SET.to_owned()], ..decision(Method::Refuse, LARGE_WRITE_SET, &text) }
         }
         many if divided && !few && (many.is_some() || expected > Some(most)) => {
+            if let Some(Trial::Impossible(why)) = work.map(|rows| &rows.trial)
+                && !situation.accepts(NO_ROLLBACK)
+                && situation.rolling != Rolling::Offline
+            {
+                let text = format!(
+                    "It runs in chunks, which cannot be rolled back, and no trial can show that it will not fail: {why}. If it \
+                     fails, the rows before that one stay changed. To take that risk: --accept {NO_ROLLBACK}. To run it as one \
+                     transaction, put it between BEGIN and COMMIT."
+                );
+                return Decision { open: vec![NO_ROLLBACK.to_owned()], ..decision(Method::Refuse, NO_ROLLBACK, &text) };
+            }
             const CHUNKED_RUN_NOTE: &str =
                 "It changes rows on one node in service, in chunks along the primary key, each exactly once.";
             const NOT_RESUMABLE_NOTE: &str = " If the run stops, `schema resume` cannot finish it: the journal keeps no text that may hold \

@@ -5,6 +5,7 @@ use super::row_change::{LARGE_WRITE_SET, decide_row_change};
 use super::size::Size;
 use crate::ddl::{Moves, Reason};
 use crate::ordering::CLUSTER_HANG;
+use crate::plan::analyze::temporary_tables::{TEMPORARY_TABLE, why_stand_in_needs_consent};
 use crate::plan::rewrite::deterministic::runs_triggers;
 use crate::plan::shadow_table::rather_copy;
 use crate::plan::{
@@ -47,6 +48,9 @@ pub(super) fn verdict(analysis: &Analysis, size: Size, situation: &Situation<'_>
     }
     if let Some(obstacles) = situation.obstacles.get(&analysis.index) {
         return refuse_for_obstacles(obstacles);
+    }
+    if let Some(reason) = why_stand_in_needs_consent(analysis).filter(|_| !situation.accepts(TEMPORARY_TABLE)) {
+        return Decision { open: vec![TEMPORARY_TABLE.to_owned()], ..refuse(vec![reason]) };
     }
     if analysis.backfill.filled && size.rows.is_some_and(|rows| rows > MAX_ROWS_PER_TRANSACTION) {
         let text = "The new table would be filled in one transaction, and the whole cluster would wait. Create it first, and \

@@ -73,7 +73,14 @@ mod tests {
         let tenants = ["x".to_owned(), "y".to_owned()];
         let texts = files.map(|(name, sql)| Text { databases: tenants.to_vec(), ..Text::new(name, sql) });
         let profile = ServerProfile::of("10.11.19".parse().unwrap());
-        let analyzer = Analyzer { texts: &texts, way: Direction::Up, database: None, profile: &profile, programs: &[] };
+        let analyzer = Analyzer {
+            texts: &texts,
+            way: Direction::Up,
+            database: None,
+            profile: &profile,
+            programs: &[],
+            made: None,
+        };
         let analyses = analyzer.analyze(&mut Catalog::new(profile.settings.clone()), &Replacements::new()).unwrap();
         let mut plan = build(analyses.statements, &Situation::new("10.11.19", &Policy::default(), "journal"));
         for (tenant, (name, _)) in tenants.iter().flat_map(|tenant| files.map(|file| (tenant, file))) {

@@ -98,8 +98,14 @@ mod tests {
         let mut catalog = Catalog::from_dump(&dump, profile.settings.clone());
         let texts = [Text::new("-e", format!("ALTER TABLE t {clauses}"))];
         let mut apart = Replacements::new();
-        let analyzer =
-            Analyzer { texts: &texts, way: Direction::Up, database: Some("d"), profile: &profile, programs: &[] };
+        let analyzer = Analyzer {
+            texts: &texts,
+            way: Direction::Up,
+            database: Some("d"),
+            profile: &profile,
+            programs: &[],
+            made: None,
+        };
         let analyses = analyzer.analyze_deterministic(&mut catalog, &BTreeMap::new(), &mut apart).unwrap();
         assert!(apart.is_empty() || analyses.statements.iter().all(|analysis| analysis.methods.stays_here.is_none()));
         analyses.statements.into_iter().map(|analysis| analysis.source.sql).collect()
@@ -132,8 +138,14 @@ mod tests {
         );
         let mut run = |sql: &str| {
             let texts = [Text::new("-e", sql.to_owned())];
-            let analyzer =
-                Analyzer { texts: &texts, way: Direction::Up, database: Some("d"), profile: &profile, programs: &[] };
+            let analyzer = Analyzer {
+                texts: &texts,
+                way: Direction::Up,
+                database: Some("d"),
+                profile: &profile,
+                programs: &[],
+                made: None,
+            };
             let analyses =
                 analyzer.analyze_deterministic(&mut catalog.clone(), &BTreeMap::new(), &mut Replacements::new());
             let analyses = analyses.unwrap().statements;

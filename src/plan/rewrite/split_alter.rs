@@ -147,8 +147,14 @@ mod tests {
             ..Situation::new("10.11.19-MariaDB", &policy, "galera_schema")
         };
         let texts = [Text::new("-e", format!("ALTER TABLE t {clauses}"))];
-        let analyzer =
-            Analyzer { texts: &texts, way: Direction::Up, database: Some("d"), profile: &profile, programs: &[] };
+        let analyzer = Analyzer {
+            texts: &texts,
+            way: Direction::Up,
+            database: Some("d"),
+            profile: &profile,
+            programs: &[],
+            made: None,
+        };
         let analyses = analyzer.analyze_with_rewrites(&mut catalog, &situation, &Keeping::default());
         let analyses = analyses.unwrap();
         analyses.statements.into_iter().map(|analysis| analysis.source.sql).collect()

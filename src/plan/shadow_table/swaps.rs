@@ -17,7 +17,7 @@ use crate::reason_code::ReasonCode;
 /// Accepting this code lets a dropped foreign key stay off while a table is rolled or copied.
 pub(crate) const FOREIGN_KEY_GAP: &str = "foreign-key-gap";
 /// Accepting this code lets a unique index be off between its drop and its add.
-const UNIQUE_KEY_GAP: &str = "unique-key-gap";
+pub(crate) const UNIQUE_KEY_GAP: &str = "unique-key-gap";
 
 impl Analysis {
     /// A sentence on why a copy would overflow the statement's new AUTO_INCREMENT column.
@@ -228,11 +228,7 @@ fn prolonged_key_gap<'a>(analyses: &'a [Analysis], decisions: &[Decision], at: u
         Method::Rows => decision.reasons.iter().any(|reason| reason.is(ReasonCode::InChunks)),
         _ => true,
     };
-    // A duplicate fails the statement that adds its index. A missed cascade fails nothing, so both ends count for a foreign key.
-    let is_prolonged = |gap: &KeyGap<'_>| match gap.foreign_key {
-        Some(_) => decisions[at..=gap.again].iter().any(is_stretched),
-        None => decisions[at + 1..gap.again].iter().any(is_stretched),
-    };
+    let is_prolonged = |gap: &KeyGap<'_>| decisions[at..=gap.again].iter().any(is_stretched);
     key_gaps(analyses, at).into_iter().filter(is_prolonged).max_by_key(|gap| gap.again)
 }
 

@@ -79,7 +79,13 @@ fn planned_in(situation: Situation<'_>, tables: &str, sql: &str) -> Plan {
     }
     let situation = Situation { sizes: &sizes, ..situation };
     let texts = [Text::new("-e", sql)];
-    let analyzer =
-        Analyzer { texts: &texts, way: Direction::Up, database: Some("app"), profile: &profile, programs: &[] };
+    let analyzer = Analyzer {
+        texts: &texts,
+        way: Direction::Up,
+        database: Some("app"),
+        profile: &profile,
+        programs: &[],
+        made: None,
+    };
     build(analyzer.analyze_with_rewrites(&mut catalog, &situation, &Keeping::default()).unwrap().statements, &situation)
 }

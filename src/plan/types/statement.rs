@@ -7,8 +7,8 @@ use crate::ddl::{self, Algorithm, Compatibility, Condition, Lock, Reason};
 use crate::plan::facts::TableName;
 use crate::plan::script::line::ScriptLine;
 use crate::plan::{
-    ConversionWindow, Execution, LateCheck, Method, Need, RetiredCopy, RetiredMethod, RowWork, ShadowTable, StallModel,
-    SwapId, TableGuards,
+    ConversionWindow, Execution, IfWritten, LateCheck, Method, Need, RetiredCopy, RetiredMethod, RowWork, ShadowTable,
+    StallModel, SwapId, TableGuards,
 };
 use crate::reason_code::ReasonCode;
 use crate::sql::SessionSetup;
@@ -81,6 +81,9 @@ pub struct PlannedStatement {
     /// The triggers that record or fence client writes until this statement has run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub watches: Vec<Watch>,
+    /// The questions that the statement raises if clients write to certain tables. Only planning needs them.
+    #[serde(skip)]
+    pub if_written: Vec<IfWritten>,
     /// The tables whose rows are compared on all nodes at the end of the run, because of this statement.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub verify_rows: Vec<TableName>,

@@ -27,8 +27,11 @@ pub struct Watch {
     /// Writes are fenced the whole time in spite of the replay, which is for those that come while the run is stopped.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub replays_only_after_stop: bool,
-    /// The statements between the backfill and the watch's end that check the filled rows, as a new key does. A replay comes
-    /// before each of them too.
+    /// The watch is for the chunks of its last statement, so the last replay comes after that statement.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ends_after_rows: bool,
+    /// The statements before the watch's end that check the filled rows, as a new key does, or that remove another source. The
+    /// records are dealt with before each of them too.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub replays_before: Vec<usize>,
     /// No backfill's source is destroyed when the watch ends, so there is nothing to check before.

@@ -23,7 +23,7 @@ pub struct LateWatch {
 impl LateWatch {
     pub(in crate::plan) fn of_fill(wanted: WantedWatch, fill: EarlierFill, analysis: &Analysis) -> Self {
         let columns = changed_columns(analysis).map(|column| column.name.clone()).collect();
-        Self { wanted: wanted.for_brief_fence(), earlier: Earlier::Fill(fill), columns }
+        Self { wanted, earlier: Earlier::Fill(fill), columns }
     }
 
     /// The fence on columns of one table, behind which `query` must still give their `checksums`.
@@ -43,7 +43,6 @@ impl LateWatch {
         let purpose = Purpose::Source {
             what: first.table.to_string(),
             for_good: true,
-            in_use: true,
             by: Remover::SchemaChange,
             comparable: Err("it has checksums"),
         };

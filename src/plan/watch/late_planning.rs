@@ -42,7 +42,8 @@ pub(in crate::plan) fn attach(
     planned: &mut [PlannedStatement],
     situation: &Situation<'_>,
 ) {
-    let taken = planned.iter().map(|statement| statement.watches.len()).sum::<usize>() + planned.len();
+    // The numbers of the plan's own watches begin at 0.
+    let taken = u32::MAX as usize;
     for (number, (wanted, earlier)) in placed.into_iter().enumerate() {
         let Some(within) = planned.get_mut(wanted.from - 1..wanted.until) else { continue };
         let mut watch = wanted.recording_watch(taken + number, wanted.replay.as_ref(), within, situation);
@@ -50,6 +51,7 @@ pub(in crate::plan) fn attach(
             (watch.triggers, watch.narrow) = (Vec::new(), true);
         }
         if let Some(statement) = within.last_mut().filter(|last| last.method() != Method::Refuse) {
+            statement.if_written.extend(wanted.questions_on(&watch, situation));
             statement.watches.push(Watch { earlier: Some(earlier), ..watch });
         }
     }

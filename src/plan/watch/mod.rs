@@ -4,8 +4,11 @@
 
 pub(super) mod late;
 pub(super) mod late_planning;
+mod merge;
 pub(super) mod moved_columns;
 pub(super) mod new_column;
+pub(super) mod questions;
+mod reasons;
 pub(super) mod replay;
 pub(super) mod source_check;
 pub(super) mod triggers;

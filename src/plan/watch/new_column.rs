@@ -19,6 +19,11 @@ impl NewColumn {
         Self { added_by, first, later: Vec::new() }
     }
 
+    /// The same column for a plan that begins after the statement which has added it.
+    pub(in crate::plan) fn as_added_before(&self) -> Self {
+        Self { added_by: 0, ..self.clone() }
+    }
+
     pub(in crate::plan) fn note_default(&mut self, definition: &Column) {
         self.later.push(definition.clone());
     }
@@ -36,6 +41,11 @@ impl NewColumn {
             .any(|it| matches!(it.default, ColumnDefault::Now | ColumnDefault::Expression { volatile: true, .. }))
     }
 
+    /// Whether a trigger can tell each of its defaults from a value of a client's.
+    pub(in crate::plan) fn has_plain_defaults(&self) -> bool {
+        self.definitions().all(|it| it.default == ColumnDefault::Now || stored_default(it).is_some())
+    }
+
     /// The value that the column has got in the rows which were there, as a literal to assign.
     pub(in crate::plan) fn initial_value(&self) -> Option<String> {
         assignable_default(&self.first)
@@ -47,7 +57,12 @@ impl NewColumn {
         let base = &self.first.data_type.base;
         let is_exact = |value: &String| {
             let is_integer = base.is_integer() && value.trim_matches('\'').parse::<i64>().is_ok();
-            is_integer || value == "NULL" || value == "''" && base.has_charset()
+            // An ENUM would read digits as the number of a member, and a SET may store its members in another order.
+            let is_word = |text: &str| {
+                text.starts_with(|it: char| it.is_ascii_alphabetic())
+                    && text.chars().all(|it| it.is_ascii_alphanumeric() || it == '_' || it == '-')
+            };
+            is_integer || value == "NULL" || base.has_charset() && (value == "''" || is_word(value.trim_matches('\'')))
         };
         // A row under a later default that this misses counts as written by a client, which the check then shows.
         let mut values = vec![self.initial_value().filter(is_exact)?];
@@ -142,12 +157,6 @@ fn stored_default(column: &Column) -> Option<String> {
 /// The [`stored_default`] for the migration's own session, whose `sql_mode` may read two characters in another way.
 fn portable_default(column: &Column) -> Option<String> {
     stored_default(column).filter(|value| !value.contains(['\\', '"']))
-}
-
-/// A trigger condition: an INSERT may have given the column a value other than its default.
-pub(in crate::plan) fn non_default_condition(column: &Column) -> String {
-    let name = quote_name(&column.name);
-    literal_default(column).map_or_else(|| "TRUE".to_owned(), |value| format!("NOT (NEW.{name} <=> {value})"))
 }
 
 #[cfg(test)]

@@ -7,15 +7,17 @@
 //!   where it is NULL ([`plan_null_replay`]);
 //! - no other statement has changed what they read, or has read what they set.
 //!
+//! A replay runs the table's triggers again, so `source_check` allows it on such a table only for the rows that are left NULL.
+//!
 //! `moved_columns` adds the INSERTs that may be replayed. `source_check` says for how long a replay can also be checked.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::moved_columns::ColumnMove;
 use super::new_column::NewColumn;
-use super::wanted::Writes;
+use super::wanted::{ClientValues, Replayed, Writes};
 use crate::ddl::model::Table;
-use crate::dml::{Chunks, UpdateShape, Verb};
+use crate::dml::{Chunks, Selection, UpdateShape, Verb};
 use crate::plan::backfill::footprint::RowFootprint;
 use crate::plan::facts::TableName;
 use crate::plan::{Analysis, Replay, ReplayedUpdate};
@@ -57,6 +59,10 @@ pub(in crate::plan) struct RowChange {
     pub(in crate::plan) transaction: Option<usize>,
     /// The table along whose key it can run in chunks, and that key's columns.
     pub(in crate::plan) walked: Option<(TableName, Vec<String>)>,
+    /// The rows that it takes, where it can run in chunks and reads only their table.
+    pub(in crate::plan) selection: Option<Selection>,
+    /// For a DELETE: the number of the INSERT .. SELECT before it, if that copies exactly its rows.
+    pub(in crate::plan) archives: Option<usize>,
     /// How to run this UPDATE again on just the rows that clients write after it. `None` if it cannot be restricted to those.
     pub(in crate::plan) backfill: Option<Backfill>,
     /// The same for an INSERT .. SELECT.
@@ -118,6 +124,11 @@ impl Backfill {
         self.update.parts.key.iter().map(|column| column.name.to_lowercase())
     }
 
+    /// The column `c`, where the whole condition is `c IS NULL`.
+    pub(in crate::plan) fn only_where_null(&self) -> Option<&str> {
+        self.shape.only_where_null.as_deref()
+    }
+
     /// The UPDATE without its condition.
     fn on_every_row(&self) -> ReplayedUpdate {
         let (from, _) = self.update.parts.condition;
@@ -137,11 +148,17 @@ pub(in crate::plan) struct CatchUp {
     pub(in crate::plan) statements: Vec<usize>,
     /// The client writes after which a row may differ from what the UPDATEs give.
     pub(in crate::plan) writes: Writes,
-    /// Those of them that store a value of their own in the backfill's columns.
-    pub(in crate::plan) client_values: Writes,
+    /// Those of them that write the backfill's columns themselves.
+    pub(in crate::plan) client_values: ClientValues,
     pub(in crate::plan) replay: Replay,
     /// The columns that a replay resets to NULL before it runs the UPDATEs.
     pub(in crate::plan) emptied: BTreeSet<ColumnName>,
+}
+
+impl From<CatchUp> for Replayed {
+    fn from(CatchUp { replay, statements, writes, client_values, .. }: CatchUp) -> Self {
+        Self { replay, statements, watched: writes, client_values }
+    }
 }
 
 /// The row changes that are linked to `changes[at]` through added columns, and how to replay them, if that is safe.
@@ -317,10 +334,13 @@ fn plan_recomputation(
     let watched: BTreeSet<String> = columns.filter(is_watched).chain(backfill.keys()).collect();
     let writes = Writes { update: Some(changed_condition(&watched)), delete: None, ..Writes::all() };
     let has_value = |place: &ColumnName| format!("NOT ({})", added[place].holds_default_condition());
-    let gets_value = |place: &ColumnName| format!("{} AND {}", changed_condition([&place.1]), has_value(place));
+    let is_changed = |place: &ColumnName| changed_condition([&place.1]);
+    let is_cleared =
+        |place: &ColumnName| format!("({}) AND ({})", is_changed(place), added[place].holds_default_condition());
     let any =
         |condition: &dyn Fn(&ColumnName) -> String| Some(Vec::from_iter(places.iter().map(condition)).join(" OR "));
-    let client_values = Writes { insert: any(&has_value), update: any(&gets_value), delete: None };
+    let stored = Writes { insert: any(&has_value), update: any(&is_changed), delete: None };
+    let client_values = ClientValues { stored, cleared: any(&is_cleared) };
     let emptied = reset.into_iter().filter(|place| added[place].begins_as_null()).collect();
     let mut catch_up = CatchUp { writes, client_values, emptied, ..catch_up(backfills, updates)? };
     catch_up.replay.draws_defaults = backfills.iter().any(|(_, it)| it.uses_defaults)
@@ -336,7 +356,7 @@ fn catch_up(backfills: &[(&RowChange, &Backfill)], updates: Vec<ReplayedUpdate>)
         from: first.statement,
         statements: backfills.iter().map(|(wrote, _)| wrote.statement).collect(),
         writes: Writes::default(),
-        client_values: Writes::default(),
+        client_values: ClientValues::default(),
         replay: Replay {
             statement: first.statement,
             updates,

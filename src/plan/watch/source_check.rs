@@ -41,7 +41,7 @@ impl Watch {
             return Some(SourceCheck::Checksums { query, checksums });
         }
         match (&self.replay, &self.fenced_source) {
-            (Some(replay), _) if !replay.needs_check() => None,
+            (Some(replay), _) if !replay.needs_check() || self.ends_after_rows => None,
             (Some(replay), _) if replay.why_not_recomputable(dialect).is_none() => Some(SourceCheck::Recompute(replay)),
             (None, Some(source)) => Some(SourceCheck::Compare(source)),
             _ => (self.records && !self.destroys_nothing).then_some(SourceCheck::Signs),
@@ -94,7 +94,9 @@ pub(in crate::plan) fn plan_checked_replay(changes: &[RowChange], added: &Added,
     let is_apart = |next: usize| {
         next > last && (changes[next].transaction.is_none() || changes[next].transaction != changes[last].transaction)
     };
-    let is_checkable = !is_prefilled && !is_restamped && next.is_none_or(is_apart);
+    // The effects of a trigger would come twice.
+    let runs_trigger = backfills.iter().any(|backfill| backfill.footprint.runs_trigger);
+    let is_checkable = !is_prefilled && !is_restamped && !runs_trigger && next.is_none_or(is_apart);
     let ends_at = next.filter(|_| is_checkable).map(|next| changes[next].statement);
     Chain { members, catch_up: catch_up.filter(|_| is_checkable), ends_at }
 }

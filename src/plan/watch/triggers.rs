@@ -14,13 +14,15 @@ pub(crate) const WRITTEN_KEYS_TABLE: &str = "written_key";
 const REJECT_WRITE_SIGNAL: &str = "SIGNAL SQLSTATE 'HY000' SET MYSQL_ERRNO = 1205, MESSAGE_TEXT = 'A schema migration holds this table; \
                       try restarting transaction';";
 
-/// What a row of [`WRITTEN_KEYS_TABLE`] says. Triggers write the first three kinds, and the run writes the others.
+/// What a row of [`WRITTEN_KEYS_TABLE`] says. Triggers write the first four kinds, and the run writes the others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum WatchRecord {
     /// A client has written the row. Behind a fence, the record has no key.
     Written,
     /// A client has stored a value of its own in the row's new columns.
     ClientValue,
+    /// It has set one of them back to its default, or has deleted a copy of the row. The record stays while the row keeps that.
+    Cleared,
     /// A client has changed a row's key. The record has the old key, and then the new one.
     KeyChange,
     /// The row differs from what the backfill computes, and no trigger has recorded why.
@@ -39,6 +41,7 @@ impl WatchRecord {
         let suffix = match self {
             Self::Written => "",
             Self::ClientValue => " kept",
+            Self::Cleared => " cleared",
             Self::KeyChange => " moved",
             Self::Doubted => " doubted",
             Self::Kept => " accepted",
@@ -120,7 +123,8 @@ pub(in crate::plan) struct WatchTriggers<'a> {
 impl WatchTriggers<'_> {
     pub(in crate::plan) fn objects(&self) -> Vec<GuardObject> {
         let none = Writes::default();
-        let (watched, own_value) = self.replayed.map_or((self.fenced, &none), |it| (&it.watched, &it.client_values));
+        let (watched, own_value) =
+            self.replayed.map_or((self.fenced, &none), |it| (&it.watched, &it.client_values.stored));
         let events = watched.by_event().into_iter().zip(self.fenced.by_event()).zip(own_value.by_event());
         let trigger = |(((event, watched), (_, fenced)), (_, own))| Some(self.object(event, watched?, fenced, own));
         events.filter_map(trigger).collect()
@@ -133,6 +137,8 @@ impl WatchTriggers<'_> {
         if let Some(records) = records {
             steps.extend(replay.filter(|_| event == "UPDATE").and_then(|replay| records.record_key_change(replay)));
             let record = |kind| records.record(event, kind, replay);
+            let cleared = replayed.and_then(|it| it.client_values.cleared.as_ref()).filter(|_| event == "UPDATE");
+            steps.extend(cleared.map(|cleared| format!("IF {cleared} THEN {} END IF;", record(WatchRecord::Cleared))));
             steps.push(match client_value {
                 Some(own) => format!(
                     "IF {own} THEN {} ELSE {} END IF;",
@@ -154,7 +160,9 @@ pub(in crate::plan) fn triggers_on_copies(records: RecordTable<'_>, copies: &Chu
     let trigger = |(event, rows): (&str, &[&str])| {
         let record = |row: &&str| {
             let has_key = copies.key.iter().map(|column| format!("{row}{} IS NOT NULL", quote_name(&column.name)));
-            let insert = records.insert(WatchRecord::ClientValue, &copies.trigger_key_literals_sql(row));
+            let key = copies.trigger_key_literals_sql(row);
+            let cleared = if event == "DELETE" { records.insert(WatchRecord::Cleared, &key) } else { String::new() };
+            let insert = records.insert(WatchRecord::ClientValue, &key) + &cleared;
             format!("IF {} THEN {insert} END IF; ", Vec::from_iter(has_key).join(" AND "))
         };
         let steps = String::from_iter(rows.iter().map(record)) + &reject("TRUE", records.watch);

@@ -33,8 +33,6 @@ pub(in crate::plan) enum Purpose {
         what: String,
         /// The source's data is destroyed, or another object takes over its name.
         for_good: bool,
-        /// Clients probably still write to the source: its rows are copied elsewhere, or its name stays in use.
-        in_use: bool,
         by: Remover,
         /// What can be compared behind a fence. The error says why nothing can, as the end of a sentence.
         comparable: Result<FencedSource, &'static str>,
@@ -42,9 +40,15 @@ pub(in crate::plan) enum Purpose {
     /// A backfill fills a new column or table, under a name that clients already write to.
     Target {
         what: String,
-        /// The backfill leaves out the rows in which a client has stored a value.
-        skips_written_rows: bool,
+        /// An UPDATE of a row that a new table still lacks fires no trigger, so its fence has a hole.
+        is_table: bool,
     },
+    /// The chunks of a row change would otherwise not equal the statement at one instant.
+    Chunks,
+    /// A later row change reads what an earlier one has written.
+    Reliance,
+    /// A fill would overwrite what clients store in a new column, because it cannot tell that from other values.
+    NewValues,
     /// A column that a backfill has filled becomes NOT NULL.
     NotNull { column: String },
     /// Chunks follow a primary key that clients may change.
@@ -86,8 +90,15 @@ pub(in crate::plan) struct Replayed {
     pub(in crate::plan) statements: Vec<usize>,
     /// The writes after which a row may differ from what the backfill gives.
     pub(in crate::plan) watched: Writes,
-    /// Those of them that store a value of the client's own in the backfill's columns.
-    pub(in crate::plan) client_values: Writes,
+    pub(in crate::plan) client_values: ClientValues,
+}
+
+/// The writes by which a client itself decides what the new columns of a backfill hold.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(in crate::plan) struct ClientValues {
+    pub(in crate::plan) stored: Writes,
+    /// The condition for those UPDATEs among them that set such a column back to a default.
+    pub(in crate::plan) cleared: Option<String>,
 }
 
 impl WantedWatch {
@@ -103,30 +114,21 @@ impl WantedWatch {
         };
         let Some(same) = watches.iter_mut().find(is_same) else { return watches.push(self) };
         same.from = same.from.min(self.from);
-        if let (Purpose::Source { in_use, .. }, Purpose::Source { in_use: also, .. }) =
-            (&mut same.purpose, self.purpose)
-        {
-            *in_use |= also;
+    }
+
+    /// Whether the triggers reject only a few kinds of write, which an application seldom sends.
+    pub(in crate::plan) fn is_narrow(&self) -> bool {
+        match self.purpose {
+            Purpose::Key { .. } | Purpose::NotNull { .. } => true,
+            Purpose::Cascade { .. } => self.fenced.delete.is_none(),
+            Purpose::NewValues => self.fenced.insert != Writes::all().insert,
+            _ => false,
         }
     }
 
-    /// Whether the fence on a source that a schema change removes lets those INSERTs pass that leave the source at its default.
-    pub(in crate::plan) fn lets_defaults_pass(&self) -> bool {
-        matches!(self.purpose, Purpose::Source { by: Remover::SchemaChange, .. })
-            && self.fenced.insert.is_some()
-            && self.fenced.insert != Writes::all().insert
-    }
-
-    /// The watch for a fence that is brief. No trigger can tell an INSERT that leaves the source out from one that stores the
-    /// source's default there, and the row of the second needs the backfill. So only a long fence lets either pass.
-    pub(in crate::plan) fn for_brief_fence(mut self) -> Self {
-        if self.lets_defaults_pass() {
-            self.fenced.insert = Writes::all().insert;
-            if let Purpose::Source { comparable: Ok(source), .. } = &mut self.purpose {
-                source.rejects_insert = self.fenced.insert.clone().unwrap_or_default();
-            }
-        }
-        self
+    /// Whether the watch is only there for the chunks of its last statement.
+    pub(in crate::plan) fn is_for_chunks(&self) -> bool {
+        self.purpose == Purpose::Chunks
     }
 
     pub(crate) fn replays(&self) -> bool {

@@ -6,150 +6,125 @@
 
 use sha2::{Digest, Sha256};
 
+use super::merge::merge_fences;
 use super::source_check::MOST_FENCED_ROWS;
 use super::triggers::{RecordTable, WatchTriggers, triggers_on_copies};
 use super::wanted::{Purpose, Remover, Replayed, WantedWatch, Writes};
 use crate::ddl::Reason;
 use crate::plan::facts::TableName;
-use crate::plan::shadow_table::swaps::FOREIGN_KEY_GAP;
 use crate::plan::{
     Analysis, Execution, FencedSource, KeyFence, Method, PlannedStatement, Situation, Strategy, TriggerKind, Watch,
 };
 use crate::reason_code::ReasonCode;
-use crate::text::{seconds, thousands};
+use crate::sql::Dialect;
+use crate::text::thousands;
 
-/// The `--accept` code for losing what clients write to the source of a long backfill, when that source is removed.
+/// The `--accept` code for losing what clients write while no trigger protects it.
 pub(crate) const COPIED_MEANWHILE: &str = "copied-meanwhile";
 /// Accepting this code lets clients write between LOCK TABLES and UNLOCK TABLES.
 pub(crate) const LOCK_RELEASED: &str = "lock-released";
-
-const FENCE_TOO_LONG: &str = "A fence would stop all writes to the table for too long.";
 
 impl Watch {
     /// The fence that replaces a tool's LOCK TABLES on a table. It belongs to no run that could be resumed, and records nothing.
     pub(crate) fn of_lock(table: TableName) -> Self {
         WantedWatch::of_lock(table, 0, 0).watch(0, None, None)
     }
-}
 
-/// Whether a requested watch gets its triggers, is skipped, or makes the plan refuse the statement.
-enum Outcome {
-    Watched(Box<Watch>, Vec<Reason>),
-    /// No triggers are created. The reason, if any, tells the user so.
-    Unwatched(Option<Reason>),
-    Refused(Reason),
-}
-
-/// Attaches the requested watches to the planned statements, or refuses a statement before which client writes would be lost.
-pub(crate) fn attach_watches(analyses: &[Analysis], planned: &mut [PlannedStatement], situation: &Situation<'_>) {
-    let all =
-        analyses.iter().flat_map(|analysis| analysis.backfill.watches.iter().map(move |wanted| (analysis, wanted)));
-    let replays = all.clone().filter_map(|(_, wanted)| wanted.replay.as_ref()).filter(|it| it.replay.needs_check());
-    let replayed = Vec::from_iter(replays.flat_map(|it| &it.statements));
-    for (number, (analysis, wanted)) in all.enumerate() {
-        let Some(within) = planned.get_mut(wanted.from - 1..wanted.until) else { continue };
-        let wanted = if wanted.replays() || is_brief(within) { &wanted.clone().for_brief_fence() } else { wanted };
-        // A stopped run blocks no writes, so each fence records them. But the replay of a statement has its own records of changed
-        // keys, and the row check before NOT NULL finds a NULL.
-        let records = match wanted.purpose {
-            Purpose::Key { loses_source: false } => !replayed.contains(&&wanted.from),
-            Purpose::NotNull { .. } => wanted.replays(),
-            _ => true,
-        };
-        let outcome = wanted.outcome((number, records), analysis, within, situation);
-        let key_fence = wanted.fence_for_unplanned_chunks(number, within, situation);
-        let Some(statement) = within.last_mut().filter(|last| last.method() != Method::Refuse) else { continue };
-        if let (Some(fence), Execution::Rows { rows }) = (key_fence, &mut statement.execution) {
-            rows.key_fence = Some(fence);
-        }
-        match outcome {
-            Outcome::Watched(watch, mut reasons) => {
-                statement.watches.push(*watch);
-                reasons.retain(|reason| !statement.reasons.contains(reason));
-                statement.reasons.extend(reasons);
-            }
-            Outcome::Unwatched(reason) => statement.reasons.extend(reason.filter(|it| !statement.reasons.contains(it))),
-            Outcome::Refused(reason) => {
-                statement.execution = Execution::Refuse;
-                (statement.open, statement.decided_by) = (vec![reason.code.clone()], vec![reason.code.clone()]);
-                statement.reasons.insert(0, reason);
-            }
-        }
+    /// The fence that a run puts up by itself, on a table of [`RowWork::standby_fence`](crate::plan::RowWork::standby_fence).
+    pub(crate) fn standby(table: TableName) -> Self {
+        WantedWatch { purpose: Purpose::Chunks, ..WantedWatch::of_lock(table, 0, 0) }.watch(usize::MAX - 1, None, None)
     }
 }
 
-fn total_seconds(statements: &[PlannedStatement]) -> Option<f64> {
-    statements.iter().map(|one| one.estimate.total_seconds).sum()
+/// A watch that gets its triggers.
+pub(super) struct Granted {
+    pub(super) wanted: WantedWatch,
+    /// Tells its name from those of the plan's other watches.
+    number: usize,
+    dialect: Dialect,
+    /// Writes are fenced throughout, and replayed only if they come while the run is stopped.
+    pub(super) is_fenced: bool,
+    /// The statements before its end that remove a source too.
+    pub(super) removals: Vec<usize>,
+}
+
+/// Attaches the requested watches to the planned statements, and asks where no triggers are possible.
+pub(crate) fn attach_watches(analyses: &[Analysis], planned: &mut [PlannedStatement], situation: &Situation<'_>) {
+    let all =
+        analyses.iter().flat_map(|analysis| analysis.backfill.watches.iter().map(move |wanted| (analysis, wanted)));
+    let mut granted = Vec::<Granted>::new();
+    for (number, (analysis, wanted)) in all.enumerate() {
+        let Some(within) = planned.get_mut(wanted.from - 1..wanted.until) else { continue };
+        if within.last().is_none_or(|last| last.method() == Method::Refuse) {
+            continue;
+        }
+        if wanted.is_needless(within, &granted, situation) {
+            wanted.keep_on_standby(number, within, situation);
+        } else if let Some(why) = wanted.objection(within, situation) {
+            wanted.without_triggers(&why, within, situation);
+        } else {
+            granted.extend(wanted.granted(number, analysis, within));
+        }
+    }
+    drop_covered_replays(&mut granted);
+    let replays = granted.iter().filter_map(|it| it.wanted.replay.as_ref()).filter(|it| it.replay.needs_check());
+    let replayed = Vec::from_iter(replays.flat_map(|it| it.statements.clone()));
+    let checked = granted.iter().filter(|it| it.is_recomputed()).map(|it| (it.wanted.table.clone(), it.wanted.until));
+    let checked = Vec::from_iter(checked);
+    for watch in merge_fences(granted, planned) {
+        // A stopped run blocks no writes, so each fence records them. But the replay of a statement has its own records of changed
+        // keys, its check finds what a cascade has changed, and the row check before NOT NULL finds a NULL.
+        let records = match &watch.wanted.purpose {
+            Purpose::Cascade { into } => !checked.contains(&(into.clone(), watch.wanted.until)),
+            Purpose::Key { loses_source: false } => !replayed.contains(&watch.wanted.from),
+            Purpose::NotNull { .. } => watch.wanted.replays(),
+            _ => true,
+        };
+        watch.attach(records, &mut planned[watch.wanted.from - 1..watch.wanted.until], situation);
+    }
+}
+
+/// The fill of a new table needs no replay of its own if one that ends later covers it.
+fn drop_covered_replays(granted: &mut Vec<Granted>) {
+    let replays =
+        granted.iter().filter(|it| !it.is_fenced).filter_map(|it| Some((it.wanted.until, it.wanted.replay.as_ref()?)));
+    let covered =
+        replays.flat_map(|(until, replayed)| replayed.statements.iter().copied().filter(move |it| *it < until));
+    let covered = Vec::from_iter(covered);
+    granted.retain(|it| !(it.wanted.is_for_chunks() && it.wanted.replays() && covered.contains(&it.wanted.until)));
 }
 
 fn is_copied(statement: &PlannedStatement, table: &TableName) -> bool {
     statement.method() == Method::ShadowTable && statement.effect.tables.contains(table)
 }
 
-/// Whether statements end so soon that clients can retry until then.
-fn is_brief(statements: &[PlannedStatement]) -> bool {
-    const MAX_BRIEF_SECONDS: f64 = 2.0;
-    statements.iter().all(|one| matches!(one.method(), Method::Toi | Method::Rows))
-        && total_seconds(statements).is_some_and(|total| total <= MAX_BRIEF_SECONDS)
+/// Whether a statement leaves clients far more time to write than the plain client does.
+pub(super) fn is_stretched(statement: &PlannedStatement) -> bool {
+    statement.is_decided_by(ReasonCode::InChunks) || !matches!(statement.method(), Method::Toi | Method::Rows)
 }
 
-impl WantedWatch {
-    /// Decides between replay, fence, no triggers and refusal. `within` are the statements that the watch spans.
-    fn outcome(
-        &self,
-        (number, records): (usize, bool),
-        analysis: &Analysis,
-        within: &[PlannedStatement],
-        situation: &Situation<'_>,
-    ) -> Outcome {
-        let is_large = |one: &PlannedStatement| one.rows().is_some_and(|rows| rows.large);
-        // A table copy leaves clients as much time to write as a large backfill does.
-        let copies = within.iter().any(|one| one.method() == Method::ShadowTable);
-        let long = within.iter().any(is_large);
-        if self.is_needless(within) {
-            return Outcome::Unwatched(None);
-        }
-        if let Some(why) = self.objection(within, situation) {
-            return self.without_triggers(long || copies, &why, situation);
-        }
-        // A replay would run the triggers of the table once more, or give inserted rows other ids.
-        let has_triggers =
-            analysis.new_trigger || situation.sizes.get(&self.table).is_some_and(|facts| !facts.triggers.is_empty());
-        let inserts_again = self.replay.as_ref().is_some_and(|it| it.replay.copies.is_some());
-        let prefers_fence =
-            (has_triggers || inserts_again) && !long && !copies && !matches!(self.purpose, Purpose::NotNull { .. });
-        let replay = self.replay.as_ref().filter(|_| !prefers_fence);
-        let reason = match (&self.purpose, replay) {
-            (_, Some(_)) => self.replay_reason(),
-            _ if self.fenced == Writes::default() => return Outcome::Unwatched(None),
-            (Purpose::Source { for_good: false, .. }, None) if long => return Outcome::Unwatched(None),
-            (Purpose::Source { in_use: true, .. }, None) if long => {
-                return self.without_triggers(long, "The backfill cannot be replayed on single rows.", situation);
-            }
-            (Purpose::Target { .. }, None) if long => return self.without_triggers(long, FENCE_TOO_LONG, situation),
-            (Purpose::KeyGap { is_foreign: false, .. }, None)
-                if total_seconds(within) > Some(situation.policy.max_stall.as_secs_f64()) =>
-            {
-                return self.without_triggers(long, FENCE_TOO_LONG, situation);
-            }
-            (Purpose::TriggerGap, None) if !is_brief(within) => {
-                return self.without_triggers(long, FENCE_TOO_LONG, situation);
-            }
-            (_, None) => self.fence_reason(within),
-        };
-        // A stop ends a fence. Where the backfill can be checked, `resume` replays it on what clients have written since.
-        let after_stop = self.replay.as_ref().filter(|it| it.replay.why_not_recomputable(analysis.dialect).is_none());
+impl Granted {
+    /// Whether the run computes the backfill again before its source goes.
+    fn is_recomputed(&self) -> bool {
+        let replay = self.wanted.replay.as_ref().filter(|_| !self.wanted.is_for_chunks());
+        replay.is_some_and(|it| it.replay.needs_check() && it.replay.why_not_recomputable(self.dialect).is_none())
+    }
+
+    /// Gives the last of the statements `within` the watch its triggers, its reasons and its questions.
+    fn attach(&self, records: bool, within: &mut [PlannedStatement], situation: &Situation<'_>) {
+        let Self { wanted, number, dialect, is_fenced, .. } = self;
+        let replay = wanted.replay.as_ref();
         let mut watch = match records {
-            true => self.recording_watch(number, replay.or(after_stop), within, situation),
-            false => self.watch(number, replay.or(after_stop), None),
+            true => wanted.recording_watch(*number, replay, within, situation),
+            false => wanted.watch(*number, replay, None),
         };
-        watch.replays_only_after_stop = replay.is_none() && after_stop.is_some();
+        watch.replays_only_after_stop = *is_fenced && replay.is_some();
+        watch.ends_after_rows = wanted.is_for_chunks() && replay.is_some();
         watch.replays_before =
-            replay.or(after_stop).map(|it| self.checks_of_filled_rows(it, within)).unwrap_or_default();
-        let unchecked = match (&watch.replay, self.fenced_source(within, situation)) {
-            (Some(replay), _) if replay.needs_check() => {
-                replay.why_not_recomputable(analysis.dialect).map(str::to_owned)
-            }
+            replay.map_or_else(|| self.removals.clone(), |it| wanted.checks_of_filled_rows(it, within));
+        let unchecked = match (&watch.replay, wanted.fenced_source(within, situation)) {
+            _ if watch.ends_after_rows => None,
+            (Some(replay), _) if replay.needs_check() => replay.why_not_recomputable(*dialect).map(str::to_owned),
             (None, Some(Err(why))) => Some(why),
             (None, Some(Ok(source))) => {
                 watch.fenced_source = Some(source);
@@ -158,14 +133,52 @@ impl WantedWatch {
             _ => None,
         };
         let unchecked = unchecked.map(|why| {
-            let Self { table, from, .. } = self;
+            let WantedWatch { table, from, .. } = wanted;
             let text = format!(
                 "Only triggers protect what clients write to {table} from statement {from} on. The backfill cannot be checked \
                  before its source goes, because {why}. The run stops if it finds a sign that a write has passed them."
             );
             Reason::new(ReasonCode::BackfillUnchecked, text)
         });
-        Outcome::Watched(Box::new(watch), [reason].into_iter().chain(unchecked).collect())
+        let Some(statement) = within.last_mut() else { return };
+        for reason in
+            [if *is_fenced { wanted.fence_reason() } else { wanted.replay_reason() }].into_iter().chain(unchecked)
+        {
+            if !statement.reasons.contains(&reason) {
+                statement.reasons.push(reason);
+            }
+        }
+        statement.if_written.extend(wanted.questions_on(&watch, situation));
+        statement.watches.push(watch);
+    }
+}
+
+impl WantedWatch {
+    /// Decides between replay and fence. `within` are the statements that the watch spans.
+    fn granted(&self, number: usize, analysis: &Analysis, within: &[PlannedStatement]) -> Option<Granted> {
+        let mut wanted = self.clone();
+        let copies = wanted.replay.as_ref().and_then(|it| it.replay.copies.as_deref());
+        // Without triggers on the new table, a replay would replace what clients have written there.
+        if copies.is_some_and(|copies| !self.can_watch_copies(&copies.table, within)) {
+            wanted.replay = None;
+        }
+        // A trigger that the migration has made may write the new columns in any UPDATE.
+        if wanted.purpose == Purpose::NewValues && analysis.new_trigger {
+            wanted.fenced.insert = Writes::all().insert;
+        }
+        // A replay would give inserted rows other ids, which a brief fence avoids.
+        let inserts_again = wanted.replay.as_ref().is_some_and(|it| it.replay.copies.is_some());
+        let is_fenced = wanted.replay.is_none() || inserts_again && !within.iter().any(is_stretched);
+        // A stop ends a fence. Where the backfill can be checked, `resume` replays it on what clients have written since.
+        if is_fenced {
+            wanted.replay.take_if(|it| it.replay.why_not_recomputable(analysis.dialect).is_some());
+        }
+        let has_work = !is_fenced || wanted.fenced != Writes::default();
+        has_work.then_some(Granted { wanted, number, dialect: analysis.dialect, is_fenced, removals: Vec::new() })
+    }
+
+    fn can_watch_copies(&self, copies: &TableName, within: &[PlannedStatement]) -> bool {
+        copies.database == self.table.database && !within.iter().any(|one| is_copied(one, copies))
     }
 
     /// The statements `within` the watch, before its last, that would fail on a row which is yet to be replayed.
@@ -181,18 +194,24 @@ impl WantedWatch {
         within.iter().filter(is_between).filter(checks_it).map(|one| one.index).collect()
     }
 
-    /// The fence on a natural key that the plan leaves out. Conflicts with clients can still make the run take chunks.
-    fn fence_for_unplanned_chunks(
-        &self,
-        number: usize,
-        within: &[PlannedStatement],
-        situation: &Situation<'_>,
-    ) -> Option<KeyFence> {
-        let is_left_out = self.purpose == Purpose::Key { loses_source: false } && self.is_needless(within);
-        (is_left_out && self.objection(within, situation).is_none()).then(|| {
-            let Watch { name, table, triggers, .. } = self.watch(number, None, None);
-            KeyFence { name, table, triggers }
-        })
+    /// Notes a fence for chunks that the plan does not expect. A wrong estimate, or conflicts with clients, can still call for it.
+    fn keep_on_standby(&self, number: usize, within: &mut [PlannedStatement], situation: &Situation<'_>) {
+        let is_possible = self.objection(within, situation).is_none();
+        let [PlannedStatement { execution: Execution::Rows { rows }, .. }] = within else { return };
+        match self.purpose {
+            Purpose::Key { loses_source: false } if is_possible => {
+                let Watch { name, table, triggers, .. } = self.watch(number, None, None);
+                rows.key_fence = Some(KeyFence { name, table, triggers });
+            }
+            Purpose::Chunks => {
+                rows.needs_fence = true;
+                rows.standby_fence.extend(is_possible.then(|| self.table.clone()));
+            }
+            Purpose::Cascade { ref into } if rows.standby_fence.contains(into) && !self.is_narrow() => {
+                rows.standby_fence.extend((!rows.standby_fence.contains(&self.table)).then(|| self.table.clone()));
+            }
+            _ => {}
+        }
     }
 
     /// The source that is compared before it is destroyed, or why it cannot be. `None` if this watch has no such source.
@@ -214,27 +233,32 @@ impl WantedWatch {
         })
     }
 
-    /// Whether the triggers can be left out, given how the statements `within` their span will run.
-    fn is_needless(&self, within: &[PlannedStatement]) -> bool {
+    /// Whether the triggers can be left out, given how the statements `within` their span will run, and the watches so far.
+    fn is_needless(&self, within: &[PlannedStatement], granted: &[Granted], situation: &Situation<'_>) -> bool {
         let is_chunked = |one: &PlannedStatement| one.is_decided_by(ReasonCode::InChunks);
         let mut units = within.iter().filter(|one| one.touches_cluster()).map(|one| Some(one.rows()?.unit));
         let is_one_transaction = units.next().flatten().is_some_and(|first| units.all(|unit| unit == Some(first)));
+        let is_long = || within.iter().any(|one| one.rows().is_some_and(|rows| rows.large));
         match &self.purpose {
-            // A replay's check finds what a cascade has changed, and without any watch there is no fence to complete.
-            Purpose::Cascade { into } => {
-                let watches = within.last().into_iter().flat_map(|last| &last.watches);
-                !watches.into_iter().any(|watch| watch.table == *into && watch.replay.is_none())
+            Purpose::Cascade { into } => !granted.iter().any(|Granted { wanted, .. }| {
+                (&wanted.table, wanted.until) == (into, self.until) && wanted.from <= self.from
+            }),
+            Purpose::Source { by: Remover::RowChange, .. } if is_one_transaction && !within.iter().any(is_chunked) => {
+                true
             }
-            Purpose::Source { by: Remover::RowChange, .. } => is_one_transaction,
+            // The user prefers the loss of some writes to a long fence.
+            Purpose::Source { .. } | Purpose::Target { .. } => {
+                self.replay.is_none() && situation.accepts(COPIED_MEANWHILE) && is_long()
+            }
+            Purpose::Chunks => !within.last().is_some_and(is_chunked),
             Purpose::Key { loses_source: false } => !within.iter().any(is_chunked),
+            Purpose::Reliance | Purpose::NewValues => !within.iter().any(is_stretched),
             Purpose::Key { loses_source: true } => {
                 within.iter().all(|one| one.rows().is_none_or(|it| it.parts.is_none()))
             }
             // Over a roll, a copy or chunks, the tables are swapped with the key in force, or the user has accepted the gap.
-            Purpose::KeyGap { .. } => {
-                within.iter().any(|one| is_chunked(one) || !matches!(one.method(), Method::Toi | Method::Rows))
-            }
-            _ => false,
+            Purpose::KeyGap { .. } => within.iter().any(is_stretched),
+            Purpose::Lock | Purpose::NotNull { .. } | Purpose::TriggerGap => false,
         }
     }
 
@@ -246,6 +270,10 @@ impl WantedWatch {
 
     /// Marks the changes of the table that the triggers must outlast.
     pub(in crate::plan) fn mark_watched_changes(&self, analyses: &mut [Analysis]) {
+        // Whether these are needed depends on the methods, so they choose none.
+        if matches!(self.purpose, Purpose::Reliance | Purpose::NewValues | Purpose::Cascade { .. }) {
+            return;
+        }
         let outlasted = self.from..self.until + usize::from(!self.may_end_in_swap());
         for analysis in analyses.iter_mut().skip(self.from - 1).take(outlasted.len()) {
             analysis.methods.is_watched |= analysis.effect.tables.contains(&self.table);
@@ -282,143 +310,6 @@ impl WantedWatch {
         })
     }
 
-    fn without_triggers(&self, long: bool, why: &str, situation: &Situation<'_>) -> Outcome {
-        let Self { table, from, .. } = self;
-        match &self.purpose {
-            Purpose::Lock if situation.accepts(LOCK_RELEASED) => Outcome::Unwatched(None),
-            Purpose::Lock => Outcome::Refused(Reason::new(
-                LOCK_RELEASED,
-                format!(
-                    "The migration locks {table}, and the run cannot keep writers out of it. {why} Stop the writers \
-                     yourself, and add --accept {LOCK_RELEASED}."
-                ),
-            )),
-            Purpose::Source { for_good: true, .. } | Purpose::Target { .. } if situation.accepts(COPIED_MEANWHILE) => {
-                Outcome::Unwatched(None)
-            }
-            Purpose::Target { what, skips_written_rows: false } if long => Outcome::Refused(Reason::new(
-                COPIED_MEANWHILE,
-                format!(
-                    "Clients write to {what} before this statement has filled it, and these writes would be lost. {why} Fill it \
-                     under a new name and rename it afterwards, or accept the loss: --accept {COPIED_MEANWHILE}."
-                ),
-            )),
-            Purpose::Target { what, skips_written_rows } => {
-                let kept = if *skips_written_rows { " A value that they store there is kept." } else { "" };
-                let text = format!(
-                    "Clients see {what} before this statement has filled it.{kept} What they compute from it until then is \
-                     wrong, as on a single server. {why}"
-                );
-                Outcome::Unwatched(Some(Reason::new(ReasonCode::WritesFenced, text)))
-            }
-            Purpose::KeyGap { key, is_foreign: true } if !situation.accepts(FOREIGN_KEY_GAP) => {
-                Outcome::Refused(Reason::new(
-                    FOREIGN_KEY_GAP,
-                    format!(
-                        "The foreign key `{key}` would be off from statement {from} on. Clients could write orphans meanwhile, and \
-                     deletes would not cascade. {why} To run it as it is: --accept {FOREIGN_KEY_GAP}."
-                    ),
-                ))
-            }
-            Purpose::KeyGap { key, .. } => Outcome::Unwatched(Some(Reason::new(
-                ReasonCode::WritesFenced,
-                format!(
-                    "The key `{key}` is off from statement {from} on. If a client's write breaks it meanwhile, this statement \
-                     fails, as on a single server. {why}"
-                ),
-            ))),
-            Purpose::TriggerGap => Outcome::Unwatched(Some(Reason::new(
-                ReasonCode::WritesFenced,
-                format!(
-                    "From statement {from} to here, writes to {table} miss a trigger, as on a single server. {why}"
-                ),
-            ))),
-            Purpose::Key { .. } => Outcome::Unwatched(Some(Reason::new(
-                ReasonCode::WritesFenced,
-                format!(
-                    "A row of {table} whose primary key a client changes meanwhile may be skipped, or changed twice. {why}"
-                ),
-            ))),
-            Purpose::Source { for_good: true, what, .. } if long => Outcome::Refused(Reason::new(
-                COPIED_MEANWHILE,
-                format!(
-                    "Statement {from} backfills from {what}, which this statement takes away. What clients write \
-                     there meanwhile would be lost. {why} Run this statement as a migration of its own when no client \
-                     uses the old place any more, or accept the loss: --accept {COPIED_MEANWHILE}."
-                ),
-            )),
-            Purpose::Source { for_good: true, what, .. } => Outcome::Unwatched(Some(Reason::new(
-                ReasonCode::WritesFenced,
-                format!(
-                    "What clients write to {what} from statement {from} on is lost with it, as on a single server. {why}"
-                ),
-            ))),
-            // A NOT NULL change is safe without triggers, because the rows are checked before it is sent.
-            Purpose::Source { .. } | Purpose::NotNull { .. } => Outcome::Unwatched(None),
-            Purpose::Cascade { into } => Outcome::Unwatched(Some(Reason::new(
-                ReasonCode::WritesFenced,
-                format!("A foreign key can carry a write to {table} past the fence on {into}. {why}"),
-            ))),
-        }
-    }
-
-    fn replay_reason(&self) -> Reason {
-        let Self { table, from, .. } = self;
-        let text = format!(
-            "Triggers record which rows of {table} clients write from statement {from} on. The backfill is replayed on \
-             these rows, and on no other. In the last moment such writes fail with error 1205 and must be retried."
-        );
-        Reason::new("backfill-replayed", text)
-    }
-
-    fn fence_reason(&self, within: &[PlannedStatement]) -> Reason {
-        let time = total_seconds(within).map_or_else(String::new, |total| format!(", for about {}", seconds(total)));
-        let Self { table, from, until, .. } = self;
-        let (writes, why) = match &self.purpose {
-            Purpose::Source { what, .. } => {
-                let rows = match (self.fenced.insert == Writes::all().insert, self.fenced.delete.is_some()) {
-                    (true, true) => " inserts and deletes of rows,",
-                    (true, false) => " inserts,",
-                    (false, true) => " deletes of its rows,",
-                    (false, false) => "",
-                };
-                let others = match &self.replay {
-                    _ if self.fenced == Writes::all() => String::new(),
-                    Some(_) => format!(",{rows} and changes of the columns of {table} that the backfill uses,"),
-                    None => format!(",{rows} and changes of that table's primary key,"),
-                };
-                let passing = match self.lets_defaults_pass() {
-                    true => " An INSERT that leaves it at its default passes, and may not get the backfill's values.",
-                    false => "",
-                };
-                (format!("writes to {what}{others}"), format!("They would be lost with it.{passing}"))
-            }
-            Purpose::Target { what, .. } => (format!("writes to {table}"), format!("{what} is not filled yet.")),
-            Purpose::NotNull { column } => (
-                format!("writes that leave `{column}` of {table} NULL"),
-                "The backfill cannot be replayed on them.".to_owned(),
-            ),
-            Purpose::Key { .. } => {
-                (format!("changes of the primary key of {table}"), "The chunks would miss these rows.".to_owned())
-            }
-            Purpose::KeyGap { key, .. } => {
-                (format!("writes to {table} that could break `{key}`"), "That key is off meanwhile.".to_owned())
-            }
-            Purpose::Cascade { into } => {
-                (format!("writes to {table} that could cascade into {into}"), "They would pass its fence.".to_owned())
-            }
-            Purpose::TriggerGap => (format!("writes to {table}"), "They would miss a trigger.".to_owned()),
-            Purpose::Lock => (format!("writes to {table}"), "The migration has locked the table.".to_owned()),
-        };
-        let span = if from == until {
-            format!("During statement {from}")
-        } else {
-            format!("From statement {from} to statement {until}")
-        };
-        let text = format!("{span}{time}, {writes} fail with error 1205 on every node. {why}");
-        Reason::new(ReasonCode::WritesFenced, text)
-    }
-
     /// A watch that records writes, also those to the new table of a move.
     pub(super) fn recording_watch(
         &self,
@@ -429,8 +320,7 @@ impl WantedWatch {
     ) -> Watch {
         let mut watch = self.watch(number, replay, Some(situation.home));
         if let Some(copies) = watch.replay.as_ref().and_then(|replay| replay.copies.as_deref())
-            && copies.table.database == self.table.database
-            && !within.iter().any(|one| is_copied(one, &copies.table))
+            && self.can_watch_copies(&copies.table, within)
         {
             let records = RecordTable { home: situation.home, watch: &watch.name };
             watch.triggers.extend(triggers_on_copies(records, copies));
@@ -441,8 +331,7 @@ impl WantedWatch {
     /// `home` is the journal's database, in which the triggers record writes.
     fn watch(&self, number: usize, replay: Option<&Replayed>, home: Option<&str>) -> Watch {
         let Self { table, from, purpose, fenced, .. } = self;
-        let narrow = replay.is_none()
-            && matches!(purpose, Purpose::Key { .. } | Purpose::NotNull { .. } | Purpose::Cascade { .. });
+        let narrow = replay.is_none() && self.is_narrow();
         // Every LOCK TABLES on one table gets the same name, so that they share the triggers.
         let digest = hex::encode(
             &Sha256::digest(format!("{table} {}", if *purpose == Purpose::Lock { 0 } else { number + 1 }))[..4],
@@ -459,6 +348,7 @@ impl WantedWatch {
             narrow,
             replay: replay.map(|it| it.replay.clone()),
             replays_only_after_stop: false,
+            ends_after_rows: false,
             replays_before: Vec::new(),
             destroys_nothing: !matches!(purpose, Purpose::Source { for_good: true, .. }),
             fenced_source: None,

@@ -6,6 +6,7 @@ mod deploy;
 mod dry_run;
 mod empty_tables;
 mod frameworks;
+mod gaps;
 mod never_ran;
 mod other_session;
 mod outside;
@@ -35,6 +36,7 @@ pub fn tests() -> Vec<Test> {
     tests.extend(deploy::tests());
     tests.extend(empty_tables::tests());
     tests.extend(dry_run::tests());
+    tests.extend(gaps::tests());
     tests.extend(never_ran::tests());
     tests.extend(other_session::tests());
     tests.extend(stalls::tests());

@@ -21,6 +21,8 @@ pub fn tests() -> Vec<Test> {
         test!(Quick, only_a_whole_transaction_is_repeated),
         test!(Quick, a_repetition_without_autocommit_is_an_early_commit),
         test!(Quick, a_savepoint_begins_a_transaction),
+        test!(Quick, a_rollback_leaves_no_row_changed),
+        test!(Quick, chunks_defeat_no_setting_of_the_session),
         test!(Quick, rows_that_a_rollback_leaves_are_named_and_not_changed_twice),
         test!(Full, every_end_without_a_commit_strands_the_rows),
         test!(Full, every_kind_of_commit_settles_the_rows),
@@ -38,6 +40,8 @@ pub(super) const NEEDS_ANSWER: u16 = 1845;
 const LARGE: u32 = 56_000;
 /// It is chunked because it examines all rows, and quick because it changes few.
 const ADD_ONE: &str = "UPDATE t SET v = v + 1 WHERE id % 20 = 0";
+/// Without it, only a fill of new columns runs in chunks inside a transaction.
+const NO_ROLLBACK: [&str; 2] = ["--accept", "no-rollback"];
 const STRANDED: &str = "2,800 rows stay changed";
 
 /// One start of `migrate`. Its command prints the endpoint's port, and exits with the code that it reads.
@@ -187,7 +191,7 @@ async fn only_a_whole_transaction_is_repeated() -> Result<(), Error> {
 async fn a_repetition_without_autocommit_is_an_early_commit() -> Result<(), Error> {
     let sandbox = shared().await;
     tables(&sandbox, "tx_many", 2_800).await?;
-    let deploy = Deploy::start(&sandbox, "tx_many", &[]);
+    let deploy = Deploy::start(&sandbox, "tx_many", &NO_ROLLBACK);
     let mut tool = deploy.session(&["SET AUTOCOMMIT = 0"]).await;
     assert_eq!(lose_a_conflict(&sandbox, "tx_many", &mut tool).await?, None);
     send(&mut tool, &["ROLLBACK"]).await;
@@ -212,12 +216,39 @@ async fn added(sandbox: &Sandbox, database: &str) -> Result<String, Error> {
     value(sandbox, &format!("SELECT GROUP_CONCAT(DISTINCT v) FROM {database}.t WHERE id % 20 = 0")).await
 }
 
+async fn a_rollback_leaves_no_row_changed() -> Result<(), Error> {
+    let sandbox = shared().await;
+    tables(&sandbox, "tx_undone", LARGE).await?;
+    let deploy = Deploy::start(&sandbox, "tx_undone", &[]);
+    let mut tool = deploy.session(&["SET AUTOCOMMIT = 0", ADD_ONE, "ROLLBACK"]).await;
+    assert_eq!(added(&sandbox, "tx_undone").await?, "0");
+    send(&mut tool, &["ALTER TABLE t ADD twice INT", "UPDATE t SET twice = 2 * id", "ROLLBACK"]).await;
+    assert_eq!(value(&sandbox, "SELECT COUNT(twice) FROM tx_undone.t").await?, "0");
+    send(&mut tool, &["UPDATE t SET twice = 2 * id", "COMMIT"]).await;
+    assert_says(&deploy.exit(0).expect_code(0), &[" chunks", "so those columns are reset"]);
+    assert_eq!(value(&sandbox, "SELECT SUM(twice = 2 * id) FROM tx_undone.t").await?, LARGE.to_string());
+    Ok(())
+}
+
+async fn chunks_defeat_no_setting_of_the_session() -> Result<(), Error> {
+    const UPDATE_WITHOUT_KEY: u16 = 1175;
+    let sandbox = shared().await;
+    tables(&sandbox, "tx_settings", LARGE).await?;
+    let deploy = Deploy::start(&sandbox, "tx_settings", &[]);
+    let mut tool = deploy.session(&["SET sql_safe_updates = 1"]).await;
+    assert_eq!(error_code(tool.query_drop("DELETE FROM t").await), Some(UPDATE_WITHOUT_KEY));
+    deploy.session(&["SET timestamp = 1000", "UPDATE t SET v = UNIX_TIMESTAMP()"]).await;
+    deploy.exit(0).expect_code(0);
+    assert_eq!(value(&sandbox, "SELECT SUM(v = 1000) FROM tx_settings.t").await?, LARGE.to_string());
+    Ok(())
+}
+
 /// Django's `atomic()` around a data migration that raises, and the corrected migration.
 async fn rows_that_a_rollback_leaves_are_named_and_not_changed_twice() -> Result<(), Error> {
     const CORRECTED: &str = "UPDATE `t` SET `t`.`v` = `v` + 2 WHERE id % 20 = 0";
     let sandbox = shared().await;
     tables(&sandbox, "tx_rollback", LARGE).await?;
-    let deploy = Deploy::start(&sandbox, "tx_rollback", &[]);
+    let deploy = Deploy::start(&sandbox, "tx_rollback", &NO_ROLLBACK);
     deploy.session(&["SET AUTOCOMMIT = 0", ADD_ONE, "ROLLBACK", "SET AUTOCOMMIT = 1"]).await;
     let failed = deploy.exit(1).expect_code(1);
     assert_says(&failed, &["It cannot be rolled back", "2,800 rows stay changed in tx_rollback.t (`v`)."]);
@@ -255,7 +286,7 @@ async fn every_end_without_a_commit_strands_the_rows() -> Result<(), Error> {
         ("SET autocommit = 0", ADD_ONE, "exit"),
         ("SET autocommit = 0", "DELETE FROM t WHERE id % 20 = 0", "prepared ROLLBACK"),
     ] {
-        let deploy = Deploy::start(&sandbox, "tx_ends", &["--forget"]);
+        let deploy = Deploy::start(&sandbox, "tx_ends", &["--forget", "--accept", "no-rollback"]);
         let mut tool = deploy.session(&[begin]).await;
         tool.exec_drop(sql, ()).await.unwrap();
         match end {
@@ -284,7 +315,7 @@ async fn every_end_without_a_commit_strands_the_rows() -> Result<(), Error> {
 async fn every_kind_of_commit_settles_the_rows() -> Result<(), Error> {
     let sandbox = shared().await;
     tables(&sandbox, "tx_commits", LARGE).await?;
-    let deploy = Deploy::start(&sandbox, "tx_commits", &[]);
+    let deploy = Deploy::start(&sandbox, "tx_commits", &NO_ROLLBACK);
     let commits = [
         &["COMMIT"][..],
         &[ADD_ONE, "COMMIT AND CHAIN"],
@@ -308,7 +339,7 @@ async fn every_kind_of_commit_settles_the_rows() -> Result<(), Error> {
     assert!(said.matches(" chunks\n").count() == 8 && !said.contains("rows stay"), "{said}");
     assert_eq!(added(&sandbox, "tx_commits").await?, "8");
 
-    let deploy = Deploy::start(&sandbox, "tx_commits", &[]);
+    let deploy = Deploy::start(&sandbox, "tx_commits", &NO_ROLLBACK);
     deploy.session(&["UPDATE t SET v = 0 WHERE id = 20"]).await;
     deploy.exit(0).expect_code(0);
     Ok(())
@@ -317,19 +348,19 @@ async fn every_kind_of_commit_settles_the_rows() -> Result<(), Error> {
 async fn a_second_attempt_changes_the_rows_once() -> Result<(), Error> {
     let sandbox = shared().await;
     tables(&sandbox, "tx_again", LARGE).await?;
-    let deploy = Deploy::start(&sandbox, "tx_again", &[]);
+    let deploy = Deploy::start(&sandbox, "tx_again", &NO_ROLLBACK);
     let mut tool = deploy.session(&["SET AUTOCOMMIT = 0", ADD_ONE, "ROLLBACK", ADD_ONE]).await;
     assert_eq!(tool.affected_rows(), 2_800);
     send(&mut tool, &["COMMIT"]).await;
     deploy.exit(0).expect_code(0);
     assert_eq!(added(&sandbox, "tx_again").await?, "1");
 
-    let mut killed = Deploy::start(&sandbox, "tx_again", &[]);
+    let mut killed = Deploy::start(&sandbox, "tx_again", &NO_ROLLBACK);
     let _open = killed.session(&["SET AUTOCOMMIT = 0", ADD_ONE]).await;
     killed.migrate.kill().unwrap();
     killed.exit(0);
     for end in ["ROLLBACK", "COMMIT"] {
-        let deploy = Deploy::start(&sandbox, "tx_again", &[]);
+        let deploy = Deploy::start(&sandbox, "tx_again", &NO_ROLLBACK);
         let mut tool = deploy.session(&["SET AUTOCOMMIT = 0"]).await;
         assert_eq!(error_code(tool.query_drop("DELETE FROM t WHERE v = 2").await), Some(NEEDS_ANSWER));
         send(&mut tool, &[ADD_ONE, end]).await;
@@ -357,7 +388,7 @@ async fn a_service_remembers_stranded_rows() -> Result<(), Error> {
     tables(&sandbox, "tx_service", LARGE).await?;
     let serve = async |statements: &[&str], error: Option<u16>| {
         let mut service = program();
-        service.arg("--config").arg(config(&sandbox, "1s")).args(["migrate", "--serve"]);
+        service.arg("--config").arg(config(&sandbox, "1s")).args(["migrate", "--serve"]).args(NO_ROLLBACK);
         let mut service = service.stderr(Stdio::piped()).spawn().unwrap();
         let port = line_with(&mut service, "Listening on ").split([':', ';']).nth(1).unwrap().parse().unwrap();
         let mut tool = Conn::new(login(&sandbox, "tx_service", port)).await.unwrap();
@@ -378,7 +409,7 @@ async fn the_dry_run_says_what_cannot_be_rolled_back() -> Result<(), Error> {
     let sandbox = shared().await;
     tables(&sandbox, "tx_dry", LARGE).await?;
     let sql = "UPDATE t SET v = 1; BEGIN; UPDATE t SET v = 2; COMMIT; SET autocommit = 0; UPDATE t SET v = 3; ROLLBACK";
-    let options = ["--dry-run", "--databases", "tx_dry"];
+    let options = ["--dry-run", "--databases", "tx_dry", "--accept", "no-rollback"];
     let page = ran(through(&config(&sandbox, "1s"), &options, &script(&sandbox, "tx_dry", sql))).expect_code(0).stdout;
     let (before, after) = page.split_once("v = 3").unwrap_or_else(|| panic!("{page}"));
     assert!(!before.contains("rolled back") && after.contains("It cannot be rolled back"), "{page}");
@@ -388,7 +419,7 @@ async fn the_dry_run_says_what_cannot_be_rolled_back() -> Result<(), Error> {
 async fn the_warnings_of_chunks_reach_the_tool() -> Result<(), Error> {
     let sandbox = shared().await;
     tables(&sandbox, "tx_warnings", LARGE).await?;
-    let deploy = Deploy::start(&sandbox, "tx_warnings", &[]);
+    let deploy = Deploy::start(&sandbox, "tx_warnings", &NO_ROLLBACK);
     for (begin, sql) in [
         ("SET autocommit = 1", "UPDATE IGNORE t SET code = CONCAT('abc', id) WHERE id % 20 = 0"),
         ("SET autocommit = 0, sql_mode = ''", "INSERT INTO u SELECT id, v, 'abc' FROM t WHERE id % 20 = 0"),

@@ -37,7 +37,14 @@ async fn planned(
     let script: Vec<&str> = settings.iter().map(String::as_str).chain([statement]).collect();
     let texts = [Text::new("-", script.join(";\n"))];
     let read = |catalog: &mut Catalog| {
-        let analyzer = Analyzer { texts: &texts, way: Direction::Up, database: Some(database), profile, programs: &[] };
+        let analyzer = Analyzer {
+            texts: &texts,
+            way: Direction::Up,
+            database: Some(database),
+            profile,
+            programs: &[],
+            made: None,
+        };
         Ok(analyzer.analyze(catalog, &Replacements::new()).expect(statement).statements)
     };
     let analyses = read(&mut before.clone()).unwrap();

@@ -43,12 +43,11 @@
 //! | `seems large` | a table whose statistics claim two million rows |
 //! | `fault` | `SIGKILL 20 ms after step 3`, or `SIGTERM`: a step is a line of progress |
 //! | `may ask` | `yes`: the run may stop to ask whether the values that clients have stored stay |
-//! | `limit` | a limit of `pairs/limits.rs` that may excuse a difference |
 //! | `fills`, `stamps`, `triggers write` | what its backfills, ON UPDATE, and the table's UPDATE triggers write, as `table` or `table.column` |
 
 use std::fmt;
 
-const SETTINGS: [&str; 32] = [
+const SETTINGS: [&str; 31] = [
     "tables",
     "expect",
     "tier",
@@ -77,7 +76,6 @@ const SETTINGS: [&str; 32] = [
     "seems large",
     "fault",
     "may ask",
-    "limit",
     "fills",
     "stamps",
     "triggers write",

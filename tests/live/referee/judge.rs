@@ -38,8 +38,6 @@ pub enum Outcome {
     Asked,
     /// Clients wrote past a fence after an injected fault. `abort` has ended the run, and the source holds their writes.
     Aborted,
-    /// Only a limit that the guarantees state excuses how it ended.
-    Excused,
     /// Wrong, and the exit code does not say so.
     Different,
     /// It stopped half-way without an injected fault, where the plain client succeeds.

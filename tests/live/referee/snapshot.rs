@@ -45,17 +45,6 @@ impl Difference {
         let column = self.column.as_ref().map(|column| format!("{}.{column}", self.table));
         names.iter().any(|name| *name == self.table || Some(*name) == column.as_deref())
     }
-
-    /// Whether there are too many rows, or a number is too high.
-    pub fn is_surplus(&self) -> bool {
-        let number = |text: &str| text.trim_matches('\'').parse::<i64>().ok();
-        number(&self.ours).zip(number(&self.right)).is_some_and(|(ours, right)| ours > right)
-    }
-
-    /// The key's first value, its first two, and so on.
-    pub fn key_prefixes(&self) -> impl Iterator<Item = &str> {
-        self.key.match_indices(',').map(|(end, _)| &self.key[..end]).chain([self.key.as_str()])
-    }
 }
 
 impl fmt::Display for Difference {

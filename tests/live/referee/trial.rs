@@ -14,7 +14,7 @@ use super::shapes::Shape;
 use super::shrink::shrink;
 use crate::support::{UsedClusters, incidents, lock};
 
-const OUTCOMES: [(Outcome, &str); 14] = [
+const OUTCOMES: [(Outcome, &str); 13] = [
     (Outcome::Skipped, "skipped"),
     (Outcome::Run, "run"),
     (Outcome::Refused, "refused"),
@@ -23,7 +23,6 @@ const OUTCOMES: [(Outcome, &str); 14] = [
     (Outcome::ServerBug, "server-bug"),
     (Outcome::Asked, "asked"),
     (Outcome::Aborted, "aborted"),
-    (Outcome::Excused, "stated-limit"),
     (Outcome::Different, "DIFFERENT"),
     (Outcome::Stopped, "STOPPED"),
     (Outcome::Harmed, "NEXT-HARMS"),

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use galera_schema::plan::FORMAT;
 use galera_schema::sandbox::{Error, Sandbox};
 use mysql_async::prelude::Queryable;
 
@@ -56,8 +57,10 @@ async fn in_a_resumed_mirror_of_format_6() -> Result<(), Error> {
     assert!(matches!(wire.run(&apply("st_aborts_old", WIDEN), is_chunk).await, End::Killed(_)));
     let trigger = with_handlers_of_format_7(&value(&sandbox, TRIGGER).await?);
     assert!(trigger.contains(ADDED), "{trigger}");
-    for sql in [trigger.replace(ADDED, ""), format!("UPDATE galera_schema.run SET plan = REPLACE(plan, '{ADDED}', '')")]
-    {
+    let older = format!(
+        "UPDATE galera_schema.run SET plan = REPLACE(REPLACE(plan, '{ADDED}', ''), '\"format\":{FORMAT}', '\"format\":6')"
+    );
+    for sql in [trigger.replace(ADDED, ""), older] {
         sandbox.nodes()[0].execute_in("st_aborts_old", &sql).await?;
     }
     all_caught_up(&sandbox).await;

@@ -3,6 +3,7 @@
 //! A chunk takes four round trips. Two lock and change the rows. The third advances the progress mark and finds the end
 //! of the next chunk. The last commits, which depends on those answers.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -10,7 +11,7 @@ use tokio::time::Instant;
 use super::clients_values::{Extent, fill_partly_written_rows};
 use super::marks::{Mark, Marks};
 use super::objections::triggers;
-use super::ranges::{keys_in, last_key};
+use super::ranges::{Key, keys_in, last_key};
 use super::scope::Scope;
 use super::throttle::Throttle;
 use super::walk::KeyWalk;
@@ -22,6 +23,7 @@ use crate::cluster::{ClusterError, Outcome, Rows, Session};
 use crate::dml::{Chunks, Head, Verb};
 use crate::engine::apply::context::Context;
 use crate::engine::apply::context::migration_session::MigrationSession;
+use crate::engine::apply::replay::earlier_fill::Recorder;
 use crate::engine::apply::session::must_save_variables;
 use crate::event::Event;
 use crate::plan::{Plan, PlannedStatement};
@@ -31,7 +33,7 @@ pub(super) async fn run(
     cx: &mut Context<'_>,
     open: &mut MigrationSession,
     marks: &Marks,
-    statement: &PlannedStatement,
+    (statement, copied_first): (&PlannedStatement, Option<&PlannedStatement>),
     mark: Option<Mark>,
 ) -> Result<Count, ClusterError> {
     let Some(parts) = statement.rows().and_then(|rows| rows.parts.as_ref()) else { return Ok(Count::default()) };
@@ -39,7 +41,7 @@ pub(super) async fn run(
         open.advance(cx.plan, statement.index, statement.index).await?;
     }
     open.run_steps_before(cx.pass, statement).await?;
-    let scope = Box::pin(Scope::of(&mut cx.nodes, cx.plan, open, statement, parts)).await?;
+    let scope = Box::pin(Scope::of(&mut cx.nodes, cx.plan, open, (statement, copied_first), parts)).await?;
     run_in(cx, open, marks, &scope, mark).await
 }
 
@@ -51,7 +53,7 @@ pub(super) async fn run_in(
     scope: &Scope<'_>,
     mark: Option<Mark>,
 ) -> Result<Count, ClusterError> {
-    let &Scope { statement, parts, .. } = scope;
+    let &Scope { statement, parts, copied_first, .. } = scope;
     let mark = match mark {
         Some(mark) => Some(mark),
         None => first_mark(cx, open, marks, parts).await?,
@@ -62,17 +64,41 @@ pub(super) async fn run_in(
         return Ok(Count::default());
     };
     if !mark.done {
-        report_started(&cx.run.reporter, open.session.node(), statement);
+        for statement in copied_first.into_iter().chain([statement]) {
+            report_started(&cx.run.reporter, open.session.node(), statement);
+        }
     }
     // All chunks share one NOW(), as a single statement would. Not with ON UPDATE timestamps or triggers: time must not go back.
-    if !parts.stamps && triggers(&mut cx.nodes, &parts.table).await?.is_empty() {
+    let shares_time = !parts.stamps && triggers(&mut cx.nodes, &parts.table).await?.is_empty();
+    if shares_time {
         open.session.query(&format!("SET SESSION timestamp = {}", mark.began)).await?;
     }
     let (mut done, mut count) = (mark.done, Count::of(&mark));
     let walk = Box::pin(scope.walk(&mut cx.nodes, cx.plan, open, (mark.upto, mark.last))).await?;
-    let (start, locking) =
+    let (mut start, locking) =
         (ChunkStart::of(open, statement, cx.nodes.speller.home()), row_lock_query(cx.plan, statement, true));
-    let mut divided = Divided { statement, parts, marks, start, locking, row_count: open.row_count, walk };
+    start.begin = begin_sql(copied_first.unwrap_or(statement), true, "START TRANSACTION");
+    // A replay after the chunks changes rows again, and its triggers have seen the values of clients.
+    let is_final = walk.last_done_key().is_none() && !statement.watches.iter().any(|watch| watch.ends_after_rows);
+    let (fill, known) = (cx.request.fill.clone().filter(|_| is_final), cx.request.fingerprints.clone());
+    let recorder = match &fill {
+        Some(fill) => Box::pin(Recorder::open(cx.nodes.writer_observer().await?, fill, &known)).await?,
+        None => None,
+    };
+    let (row_count, fingerprints) = (open.row_count, Vec::new());
+    let mut divided = Divided {
+        statement,
+        parts,
+        copied_first,
+        shares_time,
+        marks,
+        start,
+        locking,
+        row_count,
+        walk,
+        recorder,
+        fingerprints,
+    };
     let (started, mut reported, mut throttle) = (Instant::now(), Instant::now(), Throttle::new());
     while !done {
         cx.request.is_half_way = divided.walk.last_done_key().is_some();
@@ -95,6 +121,9 @@ pub(super) async fn run_in(
         }
     }
     open.session.query("SET SESSION timestamp = DEFAULT").await?;
+    if divided.recorder.is_some() {
+        cx.request.filled.set(divided.fingerprints);
+    }
     Ok(Count { chunks: divided.walk.passed, ..count })
 }
 
@@ -155,6 +184,9 @@ impl ChunkStart {
 struct Divided<'a> {
     statement: &'a PlannedStatement,
     parts: &'a Chunks,
+    copied_first: Option<&'a PlannedStatement>,
+    /// The session's clock stands still.
+    shares_time: bool,
     marks: &'a Marks,
     start: ChunkStart,
     /// The query that locks a chunk's rows if `start` has not, without its key range.
@@ -162,6 +194,9 @@ struct Divided<'a> {
     /// `ROW_COUNT()` before the statement.
     row_count: i64,
     walk: KeyWalk<'a>,
+    /// Under `migrate`: what takes the fingerprints of a fill, and those of the committed chunks.
+    recorder: Option<Recorder<'a>>,
+    fingerprints: Vec<u64>,
 }
 
 impl Divided<'_> {
@@ -176,7 +211,7 @@ impl Divided<'_> {
         let is_last = self.walk.ends_at(&end);
         // Later chunks must not overwrite LAST_INSERT_ID(), which belongs to the statement's first row.
         let keeps_id = before.changed > 0 && must_save_variables(cx.plan, &cx.request);
-        let (outcome, work) = self.change_rows(cx.plan, open, &end, keeps_id).await?;
+        let (outcome, work, clients_rows) = self.change_rows(cx.plan, open, &end, keeps_id).await?;
         self.walk.adapt_to_work(work);
         let mut total = before;
         total.add(&outcome);
@@ -185,6 +220,10 @@ impl Divided<'_> {
             open.session.query("SET SESSION last_insert_id = @galera_schema_id").await?;
         }
         let from = self.walk.last_done_key();
+        let fingerprints = match &self.recorder {
+            Some(it) => it.fingerprints(&mut open.session, &it.range(from, &end), &clients_rows).await?,
+            None => Vec::new(),
+        };
         let advance = self.marks.advance_sql(from, Some(&end), outcome.affected_rows, is_last);
         let find_next = self.walk.look_ahead_query(&end);
         open.session.send_ahead(&[&advance, &find_next, WSREP_ON_QUERY]).await?;
@@ -198,18 +237,20 @@ impl Divided<'_> {
         self.marks.commit(&cx.watcher.fence, &mut open.session, Some(&end)).await?;
         self.walk.size.time.note_commit(began.elapsed());
         self.walk.take_ahead(next_end);
+        self.fingerprints.extend(fingerprints);
         self.walk.advance_to(end);
         Ok(total)
     }
 
-    /// Begins a transaction, and runs the statement on one range of keys. Returns also its time without the network.
+    /// Begins a transaction, and runs the statement on one range of keys. Returns also its time without the network, and the
+    /// rows of a tool's fill in which clients had stored values.
     async fn change_rows(
         &self,
         plan: &Plan,
         open: &mut MigrationSession,
         end: &[String],
         saves_id: bool,
-    ) -> Result<(Outcome, Duration), ClusterError> {
+    ) -> Result<(Outcome, Duration, BTreeSet<Key>), ClusterError> {
         let Self { statement, parts, .. } = self;
         let from = self.walk.last_done_key();
         let save_id = if saves_id { "SET @galera_schema_id = LAST_INSERT_ID(); " } else { "" };
@@ -220,12 +261,25 @@ impl Divided<'_> {
             lock_rows(&mut open.session, &format!("{query} AND {range} FOR UPDATE")).await?;
             round_trips += 1;
         }
+        if let Some((insert, parts)) = self.copied_first.and_then(|it| Some((it, it.rows()?.parts.as_ref()?))) {
+            // Both statements must find the same rows, also by a condition with NOW().
+            if !self.shares_time {
+                open.session.query_all("SET SESSION timestamp = DEFAULT; SET SESSION timestamp = @@timestamp").await?;
+            }
+            let sql = parts.statement(&insert.execute, from, end);
+            open.execute_narrowed(&insert.execute, &sql, needs_session_state(insert)).await?;
+            round_trips += 1;
+        }
+        let clients_rows = match &self.recorder {
+            Some(it) => it.clients_rows(&mut open.session, &it.range(from, end)).await?,
+            None => BTreeSet::new(),
+        };
         let sql = parts.statement(&statement.execute, from, end);
         open.row_count = self.row_count;
         let extent = Extent::Chunk { after: from, last: end, is_locked: locked.is_some() };
         let filled = fill_partly_written_rows(plan, open, statement, extent).await?;
         let mut outcome = open.execute_narrowed(&statement.execute, &sql, needs_session_state(statement)).await?;
         outcome.affected_rows += filled;
-        Ok((outcome, began.elapsed().saturating_sub(open.session.round_trip() * round_trips)))
+        Ok((outcome, began.elapsed().saturating_sub(open.session.round_trip() * round_trips), clients_rows))
     }
 }

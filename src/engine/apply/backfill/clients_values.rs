@@ -1,13 +1,15 @@
 //! Fills around the values that clients have stored in a new column or table before the backfill came there.
 //!
 //! An UPDATE skips each row in which a client has written one of its new columns. If it sets other columns, they are filled here, by the
-//! same statement without the assignments to the client's columns. An INSERT that meets a client's row goes on without that row.
+//! same statement without the assignments to the client's columns. The table's triggers run once for such a row, as for any other.
+//! An INSERT that meets a client's row goes on without that row.
 
 use super::{dialect_of, needs_session_state, rows_clause};
 use crate::cluster::ClusterError;
-use crate::dml::{Chunks, without_assignments};
+use crate::dml::{Chunks, touching, without_assignments};
 use crate::engine::apply::context::migration_session::MigrationSession;
 use crate::plan::{Execution, Plan, PlannedStatement};
+use crate::sql::quote_name;
 
 /// The rows on which an UPDATE is about to run.
 #[derive(Clone, Copy)]
@@ -47,7 +49,23 @@ pub(super) async fn fill_partly_written_rows(
             written.extend((!is_unwritten).then_some(column.as_str()));
             conditions.push(format!("({condition}) = {is_unwritten}"));
         }
-        let Some(rest) = without_assignments(sql, dialect_of(plan, statement), &written) else { continue };
+        let Some(rest) = without_assignments(sql, dialect_of(plan, statement), &written) else {
+            if rows.fires_triggers
+                && let Some(column) = written.first().map(|name| quote_name(name))
+                && let column =
+                    parts.shown.iter().fold(column, |column, shown| format!("{}.{column}", quote_name(shown)))
+                && let Some(touch) = touching(
+                    sql,
+                    dialect_of(plan, statement),
+                    &column,
+                    &format!("{range} AND {}", conditions.join(" AND ")),
+                )
+            {
+                open.execute_narrowed(sql, &touch, needs_session_state(statement)).await?;
+                open.row_count = row_count;
+            }
+            continue;
+        };
         let parts = Chunks { only_where: Some(conditions.join(" AND ")), ..parts.clone() };
         let narrowed = match extent {
             Extent::All => parts.unchunked_statement(&rest),

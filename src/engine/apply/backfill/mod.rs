@@ -2,7 +2,7 @@
 //!
 //! Each transaction also writes a progress mark in the journal's database. After a kill or an unanswered COMMIT, the mark shows
 //! whether it committed. A statement is sent as written, unless it is too large for the policy or gets in the way of clients:
-//! then it runs in chunks along the primary key.
+//! then it runs in chunks along the primary key. A small one whose chunks would not be exact stays whole, and gets a fence instead.
 //!
 //! A chunk that exceeds `wsrep_max_ws_rows` is halved. One that conflicts with a client (errors 1020, 1205, 1213) is halved and
 //! retried, up to 20 times.
@@ -25,12 +25,13 @@ pub(crate) mod chunk_size;
 mod chunks;
 mod clients_values;
 mod copy_session;
+mod duplicates;
 mod history;
 mod marks;
 mod objections;
 mod postponed;
 pub(super) mod progress;
-pub(super) mod ranges;
+pub(crate) mod ranges;
 mod retries;
 mod scan;
 mod scope;
@@ -54,12 +55,13 @@ use super::context::Context;
 use super::context::fence::Fence;
 use super::context::migration_session::{MigrationSession, TEXT_NOT_JOURNALED};
 use super::context::tool_request::RowsLeft;
-use super::step::key_fence;
+use super::step::standby_fence;
 use crate::cluster::{ClusterError, Outcome, Session};
 use crate::dml::{Chunks, updated_rows_clause};
 use crate::engine::runtime::reporter::Reporter;
 use crate::event::Event;
 use crate::plan::{MAX_ROWS_PER_TRANSACTION, Plan, PlannedStatement, RowWork};
+use crate::reason_code::ReasonCode;
 use crate::run::Fault;
 use crate::server_error;
 use crate::sql::{Dialect, dialect_after, quote_name, without_secrets};
@@ -150,32 +152,37 @@ async fn run_as_planned(cx: &mut Context<'_>, statements: &[&PlannedStatement]) 
         return Err(withheld_text_error(first, marks.read(cx.nodes.writer_observer().await?).await?));
     }
     let old_versions = if statements.len() == 1 { Box::pin(history::delete_oldest(cx, first)).await? } else { 0 };
-    let divisible = first.rows().filter(|rows| statements.len() == 1 && rows.parts.is_some());
+    let (divided, copied_first) = match statements {
+        [insert, delete] if delete.rows().is_some_and(|rows| rows.archives) => (delete, Some(*insert)),
+        _ => (first, None),
+    };
+    let divisible = divided.rows().filter(|rows| (statements.len() == 1 || rows.archives) && rows.parts.is_some());
     let commits_itself = statements.iter().filter_map(|one| one.rows()).any(RowWork::commits_itself);
     let mut attempts = Attempts { was_too_large: cx.request.was_too_large, ..Attempts::default() };
     let (mut open, count) = loop {
         let mut open = MigrationSession::take(cx).await?;
         let mark = marks.read(&mut open.session).await?;
         let chunked = match divisible.filter(|_| mark.is_none() && !commits_itself && attempts.objection.is_none()) {
-            Some(rows) => scope_if_chunked(cx, &mut open, first, rows, &mut attempts).await?,
+            Some(rows) => scope_if_chunked(cx, &mut open, (divided, copied_first), rows, &mut attempts).await?,
             None => None,
         };
-        let may_be_chunked = divisible.is_some() && attempts.objection.is_none();
+        let keeps_losing = attempts.retries.count() == UNCHUNKED_ATTEMPTS && divisible.is_some_and(|it| it.needs_fence);
+        if chunked.is_some() || keeps_losing {
+            Box::pin(standby_fence::raise(cx, divided)).await?;
+        }
+        let may_be_chunked = divisible.is_some() && attempts.objection.is_none() && mark.is_none();
         let attempt = (attempts.retries.count(), may_be_chunked);
         let why_whole =
             attempts.objection.as_deref().or_else(|| statements.iter().find_map(|it| it.rows()?.whole.as_deref()));
         let done = match (&mark, chunked) {
             (Some(mark), _) if mark.done => Ok(Count::of(mark)),
-            (Some(_), _) if divisible.is_some() => {
-                Box::pin(key_fence::raise(cx, first)).await?;
-                chunks::run(cx, &mut open, &marks, first, mark).await
+            (Some(Mark { last, .. }), _) if divisible.is_some() && !last.is_empty() => {
+                Box::pin(standby_fence::raise(cx, divided)).await?;
+                chunks::run(cx, &mut open, &marks, (divided, copied_first), mark).await
             }
             _ if commits_itself => run_self_committing(cx, &mut open, &marks, statements, mark).await,
             (_, Some(scope)) => match trial_run::run(cx, &mut open, &scope).await {
-                Ok(()) => {
-                    Box::pin(key_fence::raise(cx, first)).await?;
-                    chunks::run_in(cx, &mut open, &marks, &scope, None).await
-                }
+                Ok(()) => chunks::run_in(cx, &mut open, &marks, &scope, None).await,
                 // In the server's own order of the rows there may be none.
                 Err(error) if error.code() == Some(server_error::DUP_ENTRY) && may_stay_whole(cx.plan, first) => {
                     open.session.close().await;
@@ -256,25 +263,33 @@ fn dialect_of(plan: &Plan, statement: &PlannedStatement) -> Dialect {
     dialect_after(&statement.source.session, plan.dialect())
 }
 
-/// The scope of a statement that must run in chunks; `None` if it runs whole.
+/// The scope of a statement that must run in chunks; `None` if it runs whole. An archiving is `copied_first` by an INSERT.
 async fn scope_if_chunked<'a>(
     cx: &mut Context<'_>,
     open: &mut MigrationSession,
-    statement: &'a PlannedStatement,
+    (statement, copied_first): (&'a PlannedStatement, Option<&'a PlannedStatement>),
     rows: &'a RowWork,
     attempts: &mut Attempts,
 ) -> Result<Option<Scope<'a>>, ClusterError> {
-    let Some(parts) = &rows.parts else { return Ok(None) };
+    let is_planned = statement.is_decided_by(ReasonCode::InChunks);
+    let Some(parts) = rows.parts.as_ref().filter(|_| rows.chunks_freely() || is_planned || attempts.was_too_large)
+    else {
+        return Ok(None);
+    };
     open.run_steps_before(cx.pass, statement).await?;
-    let scope = Box::pin(Scope::of(&mut cx.nodes, cx.plan, open, statement, parts)).await?;
+    let scope = Box::pin(Scope::of(&mut cx.nodes, cx.plan, open, (statement, copied_first), parts)).await?;
     let may_run_whole =
         attempts.retries.count() < UNCHUNKED_ATTEMPTS && !attempts.was_too_large && scope.fits_one_write_set();
-    if may_run_whole && !Box::pin(scope.should_chunk_for_clients(&mut cx.nodes, &cx.watcher, open)).await? {
+    if may_run_whole
+        && !(rows.chunks_freely() && Box::pin(scope.should_chunk_for_clients(&mut cx.nodes, &cx.watcher, open)).await?)
+    {
         return Ok(None);
     }
-    let Some(why) = Box::pin(objections::why_not_chunkable(&mut cx.nodes, cx.plan, open, statement)).await? else {
-        return Ok(Some(scope));
-    };
+    let mut objection = Box::pin(objections::why_not_chunkable(&mut cx.nodes, cx.plan, open, statement)).await?;
+    if objection.is_none() && !is_planned {
+        objection = Box::pin(objections::why_not_unplanned(&mut cx.nodes, cx.plan, rows)).await?;
+    }
+    let Some(why) = objection else { return Ok(Some(scope)) };
     if !may_run_whole && !may_stay_whole(cx.plan, statement) {
         return Err(ClusterError::Unsupported(format!(
             "Statement {} was not sent. It cannot run in chunks, because {why}. As one transaction it would hold the \
@@ -342,6 +357,8 @@ async fn transaction(
             Ok(outcome) => match TooLarge::of(cx.plan, statement, &outcome, may_be_chunked) {
                 Some(too_large) => return Ok(Err(too_large)),
                 None => {
+                    // An archived row counts once.
+                    count = if statement.rows().is_some_and(|rows| rows.archives) { Count::default() } else { count };
                     count.add(&outcome);
                     cx.request.note_warning(&mut open.session, &outcome).await?;
                 }

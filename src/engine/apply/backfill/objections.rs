@@ -1,13 +1,14 @@
 //! Finds out, just before a row change is sent, whether its chunks could give another result than the whole statement.
 
 use super::dialect_of;
+use crate::cluster::facts::written::written_among;
 use crate::cluster::{ClusterError, Session};
 use crate::dml::{Head, Verb, assigned_by_trigger};
 use crate::engine::apply::context::migration_session::MigrationSession;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::planner::ChunkCandidate;
 use crate::engine::scratch::session::TRIAL_STATEMENT_TIMEOUT;
-use crate::plan::{Plan, PlannedStatement, TriggerKind};
+use crate::plan::{NO_ROLLBACK, Plan, PlannedStatement, RowWork, Trial, TriggerKind, WRITES_REJECTED};
 use crate::sql::TableName;
 
 pub(super) struct Trigger {
@@ -81,6 +82,29 @@ pub(super) async fn why_not_chunkable(
         }
     }
     Ok(None)
+}
+
+/// Why a statement that the plan has taken for small must not run in chunks: they would have raised a question.
+pub(super) async fn why_not_unplanned(
+    nodes: &mut Nodes,
+    plan: &Plan,
+    rows: &RowWork,
+) -> Result<Option<String>, ClusterError> {
+    if let Trial::Impossible(why) = &rows.trial
+        && !plan.accepts(NO_ROLLBACK)
+    {
+        return Ok(Some(format!("no trial can show that it will not fail half-way, because {why}")));
+    }
+    if !rows.needs_fence {
+        return Ok(None);
+    }
+    if rows.standby_fence.is_empty() {
+        return Ok(Some("they would need a fence, and no triggers are possible".to_owned()));
+    }
+    let unaccepted = rows.standby_fence.iter().filter(|_| !plan.accepts(WRITES_REJECTED));
+    let written =
+        written_among(nodes.writer_observer().await?, &unaccepted.map(|it| (it.clone(), 0.0)).collect()).await?;
+    Ok(written.first().map(|table| format!("they would need a fence on {table}, which clients write to")))
 }
 
 /// Whether `sql_safe_updates` is on, and the statement scans a table. A chunk's key range would satisfy the setting.

@@ -33,6 +33,8 @@ const UPDATE_TIME_TICK_WAIT: Duration = Duration::from_millis(1200);
 pub(super) struct Scope<'a> {
     pub(super) statement: &'a PlannedStatement,
     pub(super) parts: &'a Chunks,
+    /// The INSERT .. SELECT that archives the rows of each chunk before the statement deletes them.
+    pub(super) copied_first: Option<&'a PlannedStatement>,
     /// The rows that the server expects to look at.
     examined: u64,
     /// The most rows of one transaction, by their bytes and their cascades.
@@ -45,7 +47,7 @@ impl<'a> Scope<'a> {
         nodes: &mut Nodes,
         plan: &Plan,
         open: &mut MigrationSession,
-        statement: &'a PlannedStatement,
+        (statement, copied_first): (&'a PlannedStatement, Option<&'a PlannedStatement>),
         parts: &'a Chunks,
     ) -> Result<Self, ClusterError> {
         let (named, sql) = (&statement.effect.tables, (&*statement.execute, dialect_of(plan, statement)));
@@ -71,6 +73,7 @@ impl<'a> Scope<'a> {
         Ok(Self {
             statement,
             parts,
+            copied_first,
             examined,
             whole_up_to: most / statement.deletes.as_ref().map_or(1, Deletion::fan_out),
         })

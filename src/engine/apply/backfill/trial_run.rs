@@ -6,6 +6,7 @@
 use tokio::time::Instant;
 
 use super::chunks::ChunkStart;
+use super::duplicates::NewKeys;
 use super::progress::ScanProgress;
 use super::ranges::{estimated_rows, last_key};
 use super::scope::Scope;
@@ -18,14 +19,8 @@ use crate::engine::apply::context::migration_session::MigrationSession;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::shadow_table::surroundings::definition;
 use crate::event::ScanKind;
-use crate::plan::{Plan, PlannedStatement};
-use crate::server_error;
+use crate::plan::{Plan, PlannedStatement, Trial};
 use crate::sql::tokens;
-
-/// Errors that a row causes regardless of earlier chunks: NULL, range, length, conversion, a check, a subquery with several rows,
-/// a foreign key to another table. A duplicate key is not among them: another row may give the value up first.
-const ROW_LEVEL_ERRORS: [u16; 14] =
-    [1048, 1242, 1264, 1265, 1292, 1364, 1365, 1366, 1406, 1411, 1451, 1452, 1690, 4025];
 
 /// Executes and rolls back every chunk. Fails with the error of the first row that the statement cannot change, or with a duplicate.
 pub(super) async fn run(
@@ -34,7 +29,9 @@ pub(super) async fn run(
     scope: &Scope<'_>,
 ) -> Result<(), ClusterError> {
     let &Scope { statement, parts, .. } = scope;
-    if !leaves_no_trace(&mut cx.nodes, cx.plan, statement).await? {
+    let is_needed = statement.rows().is_some_and(|rows| rows.trial == Trial::Complete);
+    // An archiving that fails leaves each row in one of its two tables.
+    if scope.copied_first.is_some() || !is_needed && !leaves_no_trace(&mut cx.nodes, cx.plan, statement).await? {
         return Ok(());
     }
     let Some(last) = last_key(&mut open.session, parts).await? else { return Ok(()) };
@@ -44,6 +41,7 @@ pub(super) async fn run(
     let mut progress =
         ScanProgress::new(statement.index, ScanKind::Trial, estimated_rows(&mut open.session, parts).await?, 0);
     let suspects = chunks_that_may_fail(&mut cx.nodes, cx.plan, open, scope).await?;
+    let new_keys = Box::pin(NewKeys::prepare(&mut cx.nodes, cx.plan, open, scope)).await?;
     let (mut rows, mut count) = (0, Count::default());
     if !parts.fails_alike {
         cx.run.reporter.report_waiting(&format!(
@@ -59,6 +57,9 @@ pub(super) async fn run(
             let locked = chunk_start.send("", &mut open.session, &walk, &end).await?;
             let outcome = open.execute_narrowed(&statement.execute, &sql, needs_session_state(statement)).await?;
             count.add(&outcome);
+            if let Some(new_keys) = &new_keys {
+                new_keys.collect(&mut open.session, &parts.range(None, walk.last_done_key(), &end)).await?;
+            }
             Ok::<_, ClusterError>(locked.unwrap_or(outcome.affected_rows))
         }
         .await;
@@ -66,14 +67,12 @@ pub(super) async fn run(
         open.row_count = row_count;
         open.session.roll_back().await?;
         match tried {
-            Err(error) if error.code().is_none_or(|code| ROW_LEVEL_ERRORS.contains(&code)) => return Err(error),
-            Err(error) if error.code() == Some(server_error::DUP_ENTRY) => return Err(error),
             // At a row that stays locked, or is too large alone, the backfill would fail too, but with the rows before it committed.
             Err(error) if is_lock_conflict(&error) || is_too_large(&error) => {
                 walk.recover(&mut open.session, walk.size.size(), error).await?;
             }
             passed => {
-                rows += passed.unwrap_or(0);
+                rows += passed?;
                 progress.report(&cx.run.reporter, rows);
                 walk.adapt_to_work(work);
                 walk.advance_to(end);
@@ -81,7 +80,10 @@ pub(super) async fn run(
         }
         throttle.wait(cx, &mut open.session).await;
     }
-    Ok(())
+    match new_keys {
+        Some(new_keys) => new_keys.refuse_duplicates(&mut open.session).await,
+        None => Ok(()),
+    }
 }
 
 /// The statement's chunks, restricted to the rows on which it can fail, where a condition can tell.
@@ -93,7 +95,7 @@ async fn chunks_that_may_fail(
 ) -> Result<Chunks, ClusterError> {
     let (mut parts, statement) = (scope.parts.clone(), scope.statement);
     // Another character set would misread the names of columns.
-    if !parts.fails_alike && open.reads_utf8() {
+    if !parts.fails_alike && open.reads_utf8() && statement.rows().is_some_and(|rows| !rows.fires_triggers) {
         let table = definition(nodes.writer_observer().await?, &parts.table).await?;
         if let Some(may_fail) = rows_that_may_fail(&statement.execute, dialect_of(plan, statement), &table) {
             parts.only_where =

@@ -2,12 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use std::time::Duration;
+
 use tokio::time::Instant;
 
 use crate::cluster::lease::{BEAT, DEAD_AFTER};
 use crate::cluster::{ClusterError, RenewedLocks, quote_text};
 use crate::engine::apply::nodes::Nodes;
-use crate::plan::{KeyFence, Watch};
+use crate::plan::Watch;
 
 /// The state of the plan's watches (triggers that record or reject client writes): their fence, and which are created or removed.
 #[derive(Default)]
@@ -19,6 +21,8 @@ pub(crate) struct Watcher {
     pub(crate) checked: BTreeSet<String>,
     /// The codes that this `resume` has accepted, in answer to a stop.
     pub(crate) answers: Vec<String>,
+    /// This process has looked for the triggers of a standby fence that an earlier one may have left.
+    pub(crate) has_cleared_standby: bool,
 }
 
 /// The named locks, held on every node, that make watch triggers reject client writes.
@@ -28,6 +32,9 @@ pub(crate) struct Fence {
     raised: BTreeMap<String, bool>,
     /// By node number. A node whose session was lost has none.
     holders: Vec<Option<Holder>>,
+    /// Since when ordinary writes are rejected, and for how long they were before that.
+    up_since: Option<Instant>,
+    time_up: Duration,
 }
 
 /// A session, and the locks that it has been granted. No other session's locks count.
@@ -58,13 +65,12 @@ impl Fence {
         self.take_lock(nodes, &watch.name, !watch.narrow).await
     }
 
-    /// The same for the triggers that hold a key.
-    pub(crate) async fn hold_key(&mut self, nodes: &Nodes, fence: &KeyFence) -> Result<(), ClusterError> {
-        self.take_lock(nodes, &fence.name, false).await
-    }
-
-    async fn take_lock(&mut self, nodes: &Nodes, name: &str, is_wide: bool) -> Result<(), ClusterError> {
+    /// The same by the name of the lock. `is_wide`: its triggers reject ordinary writes.
+    pub(crate) async fn take_lock(&mut self, nodes: &Nodes, name: &str, is_wide: bool) -> Result<(), ClusterError> {
         self.raised.insert(name.to_owned(), is_wide);
+        if is_wide {
+            self.up_since.get_or_insert_with(Instant::now);
+        }
         self.holders.resize_with(nodes.len(), || None);
         for (node, place) in self.holders.iter_mut().enumerate() {
             let holder = match place.take() {
@@ -89,6 +95,14 @@ impl Fence {
                 let _ = holder.session.query(&format!("DO RELEASE_LOCK({})", quote_text(name))).await;
             }
         }
+        if self.wide_fence_names().next().is_none() {
+            (self.time_up, self.up_since) = (self.time_up(), None);
+        }
+    }
+
+    /// For how long this process has rejected ordinary writes so far.
+    pub(crate) fn time_up(&self) -> Duration {
+        self.time_up + self.up_since.map_or(Duration::ZERO, |since| since.elapsed())
     }
 
     fn wide_fence_names(&self) -> impl Iterator<Item = &String> {

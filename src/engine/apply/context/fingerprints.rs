@@ -1,10 +1,24 @@
-//! What the fills of a migration tool have stored, as one number for each row.
+//! What the fills of a migration tool have stored, as numbers: one for the values of each row, and one for its key.
 //!
 //! No trigger watches such a fill, because nobody knows yet that its source will go. A row that still has its fingerprint holds
 //! the fill's own values, so a replay may overwrite them. Any other value is a client's.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use crate::plan::Replay;
+use crate::sql::Dialect;
+
+/// A statement of a tool that fills new columns or a new table, and can be replayed.
+#[derive(Clone, Debug)]
+pub(crate) struct Fill {
+    /// The digest of the fill's first statement.
+    pub(crate) id: String,
+    /// How the fill is replayed with this statement, and how it was without it.
+    pub(crate) replay: Replay,
+    pub(crate) earlier: Option<Replay>,
+    pub(crate) dialect: Dialect,
+}
 
 /// By the id of the fill, each list sorted. Clones share the lists.
 #[derive(Clone, Debug, Default)]

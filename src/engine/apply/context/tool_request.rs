@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::sync::Mutex;
 
-use super::fingerprints::Fingerprints;
+use super::fingerprints::{Fill, Fingerprints};
 use super::saved_values::SavedValues;
 use super::warning::Warning;
 use crate::cluster::{ClusterError, Outcome, Session};
@@ -162,6 +162,10 @@ pub(crate) struct ToolRequest {
     pub(crate) first_warning: Option<Warning>,
     /// What the client's earlier fills have stored.
     pub(crate) fingerprints: Fingerprints,
+    /// The run's statement, if it belongs to a fill. Its chunks take their fingerprints while they hold their rows.
+    pub(crate) fill: Option<Fill>,
+    /// Those fingerprints, once the last chunk has committed.
+    pub(crate) filled: Slot<Vec<u64>>,
 }
 
 impl ToolRequest {

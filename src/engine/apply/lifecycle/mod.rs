@@ -28,6 +28,7 @@ use crate::ordering::AWAITING_DROP_PREFIX;
 use crate::plan::Plan;
 use crate::plan::files::footprint::RunFootprint;
 use crate::run::{Ending, FaultKind, Goal, Machine, Outcome, RunPlan, Standing, State, WayOn};
+use crate::text::seconds;
 use executor::Executor;
 
 /// Drives a run to its end and journals the outcome. `left` lists the remaining statements of a run that was taken over.
@@ -166,6 +167,10 @@ async fn conclude(executor: Executor<'_>, machine: &Machine, facts: Facts, mut e
     if let Some(text) = &stall_overrun {
         summary["stall_overrun"] = json!(text);
     }
+    let fenced = cx.watcher.fence.time_up().as_secs_f64();
+    if fenced > 0.0 {
+        summary["fenced_seconds"] = json!(fenced);
+    }
     // Of the pass at which a run was resumed, this process has seen only a part.
     let passes = cx.timings.pass_seconds.iter().skip(usize::from(is_resumed));
     let copies =
@@ -248,6 +253,10 @@ async fn wind_up(cx: &mut Context<'_>, ending: &mut Ending, goal: Goal, gone_are
         ending
             .left
             .push(format!("A table named `{AWAITING_DROP_PREFIX}...` may be left. `schema resume` drops it. {error}"));
+    }
+    let fenced = cx.watcher.fence.time_up();
+    if !fenced.is_zero() {
+        add_sentence(ending, &format!("Fences rejected writes for {} in all.", seconds(fenced.as_secs_f64())));
     }
     if let Err(error) = write_watch::end(cx, ending.outcome.is_final()).await {
         ending.outcome = Outcome::Resumable;

@@ -5,10 +5,12 @@ use tokio::time::Instant;
 use crate::cluster::ClusterError;
 use crate::engine::apply::backfill::{Count, Stage, run_unit, stage_of, with_progress};
 use crate::engine::apply::context::{Context, answer_for_error};
-use crate::engine::apply::step::key_fence;
+use crate::engine::apply::step::standby_fence;
 use crate::engine::apply::watch::{catch_up, write_watch};
 use crate::event::Event;
+use crate::plan::MAX_ROWS_PER_TRANSACTION;
 use crate::run::Answer;
+use crate::text::shell_word;
 
 /// Runs the DML of the current pass, skipping what its progress mark shows as committed.
 pub(crate) async fn run(cx: &mut Context<'_>) -> Answer {
@@ -21,8 +23,12 @@ pub(crate) async fn run(cx: &mut Context<'_>) -> Answer {
     cx.timings.seconds.rows += started.elapsed().as_secs_f64();
     match changed {
         Ok(count) => {
+            let replayed = Box::pin(catch_up::after_rows(cx)).await;
             write_watch::lower(cx.pass, &mut cx.watcher).await;
-            if let Err(error) = Box::pin(key_fence::remove(cx, statements.iter().copied())).await {
+            if let Err(failure) = replayed {
+                return failure;
+            }
+            if let Err(error) = Box::pin(standby_fence::remove(cx, statements.iter().copied())).await {
                 return answer_for_error(error);
             }
             let statement = statements.last().map_or(0, |statement| statement.index);
@@ -32,6 +38,15 @@ pub(crate) async fn run(cx: &mut Context<'_>) -> Answer {
                 statements.iter().filter(|it| rows == 0 && it.rows().is_some_and(|work| work.routine.is_none()));
             cx.idle_row_changes.extend(counted.map(|it| it.index));
             cx.report(Event::RowsFinished { statement, rows, seconds, chunks });
+            if let Some(deletion) = statements.last().and_then(|it| it.deletes.as_ref())
+                && rows > MAX_ROWS_PER_TRANSACTION
+            {
+                cx.hint(format!(
+                    "The file of {0} keeps its size. To give the space back: schema apply -e {1}",
+                    deletion.table,
+                    shell_word(&format!("OPTIMIZE TABLE {}", deletion.table.quoted()))
+                ));
+            }
             Answer::Done
         }
         Err(error @ (ClusterError::Server { .. } | ClusterError::Unsupported(_))) => {
@@ -50,7 +65,7 @@ async fn prepare_watches(cx: &mut Context<'_>) -> Result<(), Answer> {
     };
     write_watch::begin(cx, stage != Stage::NotBegun).await?;
     match stage {
-        Stage::NotBegun if write_watch::ends_here(cx.pass) => catch_up::catch_up(cx, true).await,
+        Stage::NotBegun if write_watch::are_any_due(cx.pass) => catch_up::catch_up(cx, true).await,
         Stage::HalfWay => catch_up::before_rest_of_rows(cx).await,
         Stage::NotBegun | Stage::Done => Ok(()),
     }

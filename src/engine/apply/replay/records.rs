@@ -19,14 +19,20 @@ pub(crate) const COLUMNS: &str = "id bigint unsigned NOT NULL AUTO_INCREMENT PRI
 /// How many records are read at once. A row is replayed once for all of its records among them.
 const RECORDS_PER_PAGE: usize = 2000;
 /// The kinds of record that say something about a row's values.
-const OF_ROWS: [WatchRecord; 4] =
-    [WatchRecord::Written, WatchRecord::ClientValue, WatchRecord::Doubted, WatchRecord::Kept];
+const OF_ROWS: [WatchRecord; 5] =
+    [WatchRecord::Written, WatchRecord::ClientValue, WatchRecord::Cleared, WatchRecord::Doubted, WatchRecord::Kept];
 
 /// A row of the watched table, with the id and the kind of each record that has been read for it.
 #[derive(Clone, Debug)]
 pub(super) struct Row {
     pub(super) key: Key,
     pub(super) records: Vec<(u64, WatchRecord)>,
+}
+
+impl Row {
+    pub(super) fn is_cleared(&self) -> bool {
+        self.records.iter().any(|(_, kind)| *kind == WatchRecord::Cleared)
+    }
 }
 
 pub(super) fn ids<'r>(rows: impl IntoIterator<Item = &'r Row>) -> Vec<u64> {

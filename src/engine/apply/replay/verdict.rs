@@ -4,6 +4,7 @@
 //! |---|---|---|
 //! | a client, but not its new columns | replay | replay |
 //! | a client has stored a value in its new columns | replay | the user's answer, also one given in advance |
+//! | a client has cleared one of them | the user's answer, also one given in advance | the same |
 //! | no record says so, and writes have passed the triggers | replay | the user's answer to this stop |
 //! | no record says so, and no client can have | the user's answer to this stop | the user's answer to this stop |
 
@@ -145,7 +146,10 @@ impl Judge {
         let has = |wanted: WatchRecord| row.records.iter().any(|(_, kind)| *kind == wanted);
         if has(WatchRecord::Doubted) {
             Writer::Doubted
-        } else if has(WatchRecord::ClientValue) || has(WatchRecord::Kept) || self.unwatched == Some(Unwatched::Blindly)
+        } else if has(WatchRecord::ClientValue)
+            || has(WatchRecord::Kept)
+            || row.is_cleared()
+            || self.unwatched == Some(Unwatched::Blindly)
         {
             Writer::ClientOfNewColumns
         } else if self.distrusts_records {
@@ -170,7 +174,8 @@ impl Judge {
         match (self.writer(row, is_gone), change) {
             _ if self.replays_unseen(row) => Verdict::Replay,
             (_, Change::Nothing) => Verdict::Current,
-            (Writer::ClientOfSource, _) | (Writer::ClientOfNewColumns, Change::Fills) => Verdict::Replay,
+            (Writer::ClientOfSource, _) => Verdict::Replay,
+            (Writer::ClientOfNewColumns, Change::Fills) if !row.is_cleared() => Verdict::Replay,
             (Writer::ClientOfNewColumns, _) => self.answer.unwrap_or(Verdict::Ask),
             (Writer::Unknown, Change::Fills) if self.is_bypassed => Verdict::Replay,
             (Writer::Unknown, _) => Verdict::Doubt,
@@ -223,6 +228,13 @@ mod tests {
         let keeps = Judge { answer: Some(Verdict::Keep), ..Judge::default() };
         assert_eq!(keeps.verdict(&written, false, Change::Overwrites), Verdict::Keep);
         assert_eq!(keeps.verdict(&row(&[WatchRecord::Written]), false, Change::Overwrites), Verdict::Replay);
+    }
+
+    #[test]
+    fn a_value_that_a_client_has_cleared_is_no_gap() {
+        let cleared = row(&[WatchRecord::Written, WatchRecord::Cleared]);
+        assert_eq!(Judge::default().verdict(&cleared, false, Change::Fills), Verdict::Ask);
+        assert_eq!(Judge::default().verdict(&cleared, false, Change::Nothing), Verdict::Current);
     }
 
     #[test]

@@ -30,10 +30,26 @@ pub(crate) async fn catch_up(cx: &mut Context<'_>, last: bool) -> Result<(), Ans
 /// Before a row change goes on that an earlier process has begun. Its own writes would fail a check, which it has passed before
 /// its first row. What clients have written since is in the records of the fences.
 pub(crate) async fn before_rest_of_rows(cx: &mut Context<'_>) -> Result<(), Answer> {
-    for watch in watches_ending_here(cx.pass) {
+    let fences = write_watch::live(cx.pass).filter(|watch| watch.records && watch.replay.is_none());
+    let replays = watches_ending_here(cx.pass).into_iter().filter(|watch| watch.replay.is_some());
+    for watch in Vec::from_iter(fences.chain(replays)) {
         refuse_recorded_writes(cx, watch).await?;
     }
     Ok(())
+}
+
+/// After the chunks that fill a new table: replays them on the rows that clients have written meanwhile, at last behind a fence.
+pub(crate) async fn after_rows(cx: &mut Context<'_>) -> Result<(), Answer> {
+    let all = cx.pass.statements().into_iter().flat_map(|statement| &statement.watches);
+    let watches = Vec::from_iter(all.filter(|watch| watch.ends_after_rows));
+    if watches.is_empty() {
+        return Ok(());
+    }
+    // The second round takes what clients have written during the first, so that the fence is brief.
+    deal_with_records(cx, &watches).await?;
+    deal_with_records(cx, &watches).await?;
+    fence_and_drain_writes(cx, &watches).await.map_err(answer_for_error)?;
+    deal_with_records(cx, &watches).await
 }
 
 /// Makes sure, without relying on the triggers, that the watches which end here have missed no write.
@@ -44,6 +60,11 @@ pub(crate) async fn check(cx: &mut Context<'_>) -> Result<(), Answer> {
             Box::pin(check_watch(cx, watch, check)).await?;
             cx.watcher.checked.insert(watch.name.clone());
         }
+    }
+    // A fence that goes on may serve a source that goes here.
+    let ending = watches_ending_here(cx.pass);
+    for watch in watches_due(cx.pass).into_iter().filter(|watch| watch.replay.is_none() && !ending.contains(watch)) {
+        Box::pin(check_watch(cx, watch, SourceCheck::Signs)).await?;
     }
     Ok(())
 }

@@ -9,7 +9,7 @@ use crate::engine::apply::context::fence::Watcher;
 use crate::engine::apply::context::{Context, answer_for_error};
 use crate::engine::apply::replay::Replayer;
 use crate::engine::apply::replay::records::{self, Records};
-use crate::engine::apply::step::{guards, key_fence, temporary_triggers};
+use crate::engine::apply::step::{guards, standby_fence, temporary_triggers};
 use crate::engine::apply::trigger_cache;
 use crate::engine::shadow_table::own_triggers::list_triggers;
 use crate::plan::{GuardObject, Method, Replay, WRITTEN_KEYS_TABLE, Watch, WatchRecord};
@@ -26,12 +26,12 @@ pub(crate) async fn begin(cx: &mut Context<'_>, has_begun: bool) -> Result<(), A
 async fn try_begin(cx: &mut Context<'_>, has_begun: bool) -> Result<(), ClusterError> {
     let (passed, _) = pass_bounds(cx.pass);
     remove(cx, passed).await?;
-    let mut live = Vec::from_iter(live_watches(cx.pass).map(|(_, watch)| watch));
+    let mut watches = Vec::from_iter(live(cx.pass));
     // A source's rows are noted last, when the fences on its parents let no more cascade in.
-    live.sort_by_key(|watch| watch.fenced_source.is_some());
-    raise(cx, live.iter().filter(|watch| watch.fences_throughout()).copied()).await?;
+    watches.sort_by_key(|watch| watch.fenced_source.is_some());
+    raise(cx, watches.iter().filter(|watch| watch.fences_throughout()).copied()).await?;
     signs::follow_own_ddl(cx).await?;
-    for watch in live.into_iter().filter(|watch| watch.from > passed) {
+    for watch in watches.into_iter().filter(|watch| watch.from > passed) {
         if !cx.watcher.made.contains(&watch.name) {
             if has_begun {
                 go_on_with(cx, watch).await?
@@ -136,9 +136,13 @@ pub(super) async fn restore_triggers(cx: &mut Context<'_>, watch: &Watch) -> Res
     Ok(())
 }
 
+pub(super) fn live<'a>(pass: CurrentPass<'a>) -> impl Iterator<Item = &'a Watch> {
+    live_watches(pass).map(|(_, watch)| watch)
+}
+
 /// The tables that have watches during the present pass.
 pub(crate) fn tables<'a>(pass: CurrentPass<'a>) -> impl Iterator<Item = &'a TableName> {
-    live_watches(pass).map(|(_, watch)| &watch.table)
+    live(pass).map(|watch| &watch.table)
 }
 
 pub(super) async fn raise(cx: &mut Context<'_>, watches: impl Iterator<Item = &Watch>) -> Result<(), ClusterError> {
@@ -149,12 +153,14 @@ pub(super) async fn raise(cx: &mut Context<'_>, watches: impl Iterator<Item = &W
     Ok(())
 }
 
-/// The watches that end with the present pass and record writes.
+/// The watches that end with the present pass, and whose records are dealt with before it.
 pub(super) fn watches_ending_here<'a>(pass: CurrentPass<'a>) -> Vec<&'a Watch> {
-    pass.statements().into_iter().flat_map(|statement| &statement.watches).filter(|watch| watch.records).collect()
+    let all = pass.statements().into_iter().flat_map(|statement| &statement.watches);
+    all.filter(|watch| watch.records && !watch.ends_after_rows).collect()
 }
 
-/// The watches whose records are dealt with before the present pass: it ends them, or checks the rows that they replay.
+/// The watches whose records are dealt with before the present pass: it ends them, checks the rows that they replay, or
+/// removes one of their sources.
 pub(super) fn watches_due<'a>(pass: CurrentPass<'a>) -> Vec<&'a Watch> {
     let (passed, last) = pass_bounds(pass);
     let is_checked = |watch: &Watch| watch.replays_before.iter().any(|at| (passed + 1..=last).contains(at));
@@ -162,9 +168,13 @@ pub(super) fn watches_due<'a>(pass: CurrentPass<'a>) -> Vec<&'a Watch> {
     watches_ending_here(pass).into_iter().chain(going_on.map(|(_, watch)| watch)).collect()
 }
 
+pub(crate) fn are_any_due(pass: CurrentPass<'_>) -> bool {
+    !watches_due(pass).is_empty()
+}
+
 /// Whether the pass is a TOI statement that needs a final replay of client writes, with a fence blocking new ones.
 pub(crate) fn needs_final_replay(pass: CurrentPass<'_>) -> bool {
-    pass.method() == Some(Method::Toi) && !watches_due(pass).is_empty()
+    pass.method() == Some(Method::Toi) && are_any_due(pass)
 }
 
 /// Whether the pass has a shadow table whose driver replays client writes, and runs the row checks after that.
@@ -220,7 +230,7 @@ pub(crate) async fn end(cx: &mut Context<'_>, for_good: bool) -> Result<(), Clus
     }
     remove(cx, usize::MAX).await?;
     let statements = cx.pass.statements();
-    key_fence::remove(cx, statements).await?;
+    standby_fence::remove(cx, statements).await?;
     if all(cx.plan).any(|(_, watch)| watch.records) {
         let mut session = cx.nodes.writer_session().await?;
         records::clear_all(&mut session, &cx.run).await?;

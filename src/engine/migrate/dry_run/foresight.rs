@@ -8,6 +8,7 @@ use super::tables::Tables;
 use crate::cluster::Connector;
 use crate::config::Settings;
 use crate::ddl::Lost;
+use crate::ddl::ast::Kind;
 use crate::endpoint::Change;
 use crate::engine::migrate::empty_tables::strike_losses_of_empty_tables;
 use crate::engine::migrate::question::{Question, Terms, statement_id};
@@ -17,7 +18,7 @@ use crate::engine::migrate::statement_plan::{plan_alone, request_for, warnings_o
 use crate::engine::migrate::tool_session::ToolSession;
 use crate::engine::planner::{self, Carried, Planned, Request, StandIn};
 use crate::failure::Failure;
-use crate::plan::{LateWatch, Method, NewTables, Plan, PlannedStatement, TINY_ROWS};
+use crate::plan::{LateWatch, Method, NewNames, NewTables, Plan, PlannedStatement, TINY_ROWS};
 use crate::sql::{Dialect, TableName};
 
 /// The warnings after which statements of the running application fail.
@@ -32,6 +33,8 @@ pub(super) struct Foresight<'a> {
     /// Why the cluster is not ready for one of the statements.
     pub(super) not_ready: Option<Failure>,
     pub(super) throwaway: Connector,
+    /// What the tool had made before its last row change.
+    pub(super) made: Option<NewNames>,
     carried: Option<Carried>,
     /// What the fast path knows.
     new_tables: Option<NewTables>,
@@ -40,7 +43,17 @@ pub(super) struct Foresight<'a> {
 impl<'a> Foresight<'a> {
     pub(super) fn new(connector: &'a Connector, settings: &'a Settings, terms: Terms, throwaway: Connector) -> Self {
         let tables = Tables::default();
-        Self { connector, settings, terms, tables, not_ready: None, throwaway, carried: None, new_tables: None }
+        Self {
+            connector,
+            settings,
+            terms,
+            tables,
+            not_ready: None,
+            throwaway,
+            made: None,
+            carried: None,
+            new_tables: None,
+        }
     }
 
     /// Plans a statement. For a row change, `changed_rows` is its size on the real tables.
@@ -57,7 +70,8 @@ impl<'a> Foresight<'a> {
             unchanged: self.tables.unchanged(),
             changed_rows,
         });
-        let request = Request { stand_in, late_watches: watches.to_vec(), ..request_for(session, sql) };
+        let made = self.made.clone().filter(|_| crate::ddl::parse(sql, dialect).kind == Kind::Dml);
+        let request = Request { stand_in, made, late_watches: watches.to_vec(), ..request_for(session, sql) };
         let id = statement_id(session.default_database(), sql, dialect);
         plan_alone(self.connector, self.settings, &self.terms, &mut self.carried, &id, request).await
     }

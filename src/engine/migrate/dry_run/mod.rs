@@ -168,6 +168,7 @@ impl<'a> DryRun<'a> {
         let care = Box::pin(self.sources.examine(sent, dialect)).await?;
         let question = self.foresight.terms.question_on(&id, &sql, &care);
         self.foresight.terms.accepted.extend(question.answers());
+        self.foresight.made = Some(care.made().clone());
         self.row_changes.expect(question, care.notes.clone());
         let reply = care.reply();
         Box::pin(self.sources.note(care, dialect)).await;

@@ -10,9 +10,10 @@ use super::foresight::Foresight;
 use super::row_size::RowStatement;
 use super::tables::{Tables, names_in};
 use crate::config::Node;
-use crate::endpoint::{TriedWrite, WriteSet};
-use crate::engine::migrate::question::Question;
-use crate::engine::migrate::row_change::why_not_chunked;
+use crate::endpoint::{Stall, TriedWrite, WriteSet};
+use crate::engine::migrate::early_commit::reset_of;
+use crate::engine::migrate::question::{Question, statement_id};
+use crate::engine::migrate::row_change::{question_on_chunks, why_not_chunked, why_rollback_needs_it_whole};
 use crate::engine::migrate::stall;
 use crate::engine::migrate::statement_plan::warnings_of;
 use crate::engine::migrate::tool_session::ToolSession;
@@ -172,6 +173,10 @@ fn note_commit(step: &mut Step, write_set: &WriteSet, rows: u64, foresight: &For
     let Some(stall) = write_set.stall(policy.max_stall).filter(|_| !step.is_large_write_set) else { return };
     step.is_large_write_set = true;
     step.notes.extend((stall.rows > rows).then(|| stall.to_string()));
+    let stall = Stall {
+        needs_consent: stall.needs_consent && step.rows.is_some_and(|it| it.commits != Commits::Whole),
+        ..stall
+    };
     if let Some(question) = stall::open_question(&stall, &foresight.terms, policy) {
         step.ask(question);
     }
@@ -243,17 +248,34 @@ impl Series {
         if !(is_too_large || self.is_deletion && !write.holds_table_locks) {
             return;
         }
-        match foresight.plan(session, (&write.sql, write.dialect), self.size.rows(), &[]).await {
-            Ok(planned) => self.follow_plan(planned, is_too_large, write.expects_rollback),
-            Err(failure) => self.step.notes.push(format!("It could not be planned. {}", failure.message)),
+        let id = statement_id(session.default_database(), &write.sql, write.dialect);
+        loop {
+            let planned = match foresight.plan(session, (&write.sql, write.dialect), self.size.rows(), &[]).await {
+                Ok(planned) => planned,
+                Err(failure) => return self.step.notes.push(format!("It could not be planned. {}", failure.message)),
+            };
+            let why_whole = why_rollback_needs_it_whole(&planned.plan, write.expects_rollback, &id);
+            match question_on_chunks(&id, &write.sql, &planned.plan.shown()) {
+                Some(question) if is_too_large && why_whole.is_none() && !foresight.terms.accepts_all(&question) => {
+                    foresight.terms.accepted.extend(question.answers());
+                    self.step.ask(question);
+                }
+                _ => return self.follow_plan(planned, (is_too_large, why_whole), write.expects_rollback),
+            }
         }
     }
 
-    fn follow_plan(&mut self, Planned { plan, findings, .. }: Planned, is_too_large: bool, expects_rollback: bool) {
+    fn follow_plan(
+        &mut self,
+        Planned { plan, findings, .. }: Planned,
+        (is_too_large, why_whole): (bool, Option<String>),
+        expects_rollback: bool,
+    ) {
         let plan = plan.into_shown();
-        let why_whole = why_not_chunked(&plan, &findings);
+        let why_whole = why_whole.or_else(|| why_not_chunked(&plan, &findings));
         if is_too_large && why_whole.is_none() {
-            self.commits = if expects_rollback { Commits::InChunksWithoutRollback } else { Commits::InChunks };
+            let stays = expects_rollback && reset_of(&plan).is_none();
+            self.commits = if stays { Commits::InChunksWithoutRollback } else { Commits::InChunks };
             self.step.warnings = warnings_of(&plan, &findings);
             self.step.seconds = plan.statements.iter().map(|statement| statement.estimate.total_seconds).sum();
             return;

@@ -6,30 +6,34 @@
 //! |---|---|---|
 //! | after a fill that can be replayed | a fingerprint of each row that it has stored | the watch and the check of `apply` replay it on the rows that differ |
 //! | before any other statement reads a column | a checksum of that column | the checksum must be the same, also behind a fence; otherwise the user is asked |
+//! | before a statement opens a gap (`plan/gaps.rs`) | whether [`clients`] use the table; if so, the user is asked | |
 //! | when a foreign key is dropped | that statement | the key comes back only if no row has lost its parent; otherwise the user is asked |
 //!
 //! The tool's own writes are no client's. So a column that it changes is compared just before the commit, and gets a new checksum
 //! after it. `plan/past.rs` says what a statement reads, changes and removes; the [`ledger`] remembers, and the [`probe`] reads.
 
+mod clients;
 pub(super) mod fingerprint_store;
 mod ledger;
 mod probe;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use clients::Clients;
 pub(super) use ledger::Ledger;
 use ledger::{Evidence, Step};
 use probe::Probe;
 
 use crate::cluster::{ClusterError, Connector};
-use crate::ddl::ast::{Body, Kind};
+use crate::ddl::ast::{Body, Kind, ObjectName};
 use crate::endpoint::{Committed, Reply, Write};
-use crate::engine::apply::context::fingerprints::Fingerprints;
+use crate::engine::apply::backfill::ranges::Key;
+use crate::engine::apply::context::fingerprints::{Fill, Fingerprints};
 use crate::engine::apply::watch::checksums;
 use crate::migration::is_framework_table;
 use crate::plan::facts::TableName;
 use crate::plan::past::{Concerns, FirstDefinition, Sent, SentKind};
-use crate::plan::{COPIED_MEANWHILE, FOREIGN_KEY_GAP, LateWatch, Replay, SourceColumn};
+use crate::plan::{COPIED_MEANWHILE, FOREIGN_KEY_GAP, Gap, LateWatch, NewNames, Replay, SourceColumn};
 use crate::report::run::one_line;
 use crate::sql::{Dialect, tokens};
 use crate::text::thousands;
@@ -39,6 +43,7 @@ use crate::verify::SYSTEM_DATABASES;
 pub(super) struct Sources<'a> {
     probe: Probe<'a>,
     ledger: Ledger,
+    clients: Clients,
     /// The views, triggers and routines. One that the tool drops stays here, because its earlier statements have run it.
     programs: Vec<Program>,
     are_programs_current: bool,
@@ -47,13 +52,24 @@ pub(super) struct Sources<'a> {
     /// What is to be noted when a statement has committed, by its digest.
     uncommitted: BTreeMap<String, AfterCommit>,
     pub(super) fingerprints: Fingerprints,
+    /// How each fill is replayed so far, by its id.
+    replays: BTreeMap<String, Replay>,
 }
 
 struct AfterCommit {
     changes: Vec<(SourceColumn, Option<SourceColumn>)>,
-    fill: Option<(String, Replay)>,
-    dialect: Dialect,
+    fill: Option<Filling>,
     is_of_rows: bool,
+    made: NewNames,
+}
+
+/// A statement of a fill, until its fingerprints are noted.
+struct Filling {
+    fill: Fill,
+    /// The rows in which clients had stored a value before it. `None` if the fill gets no fingerprints.
+    clients_rows: Option<BTreeSet<Key>>,
+    /// The fingerprints that its chunks have taken.
+    of_chunks: Option<Vec<u64>>,
 }
 
 /// What a statement needs so that it loses no write of a client.
@@ -69,6 +85,8 @@ pub(super) struct Care {
     pub(super) conditions: Vec<(&'static str, String)>,
     /// What is done for it, a sentence each.
     pub(super) notes: Vec<String>,
+    /// It adds a foreign key that some rows break.
+    pub(super) meets_orphans: bool,
 }
 
 impl Care {
@@ -85,9 +103,8 @@ impl Care {
         !(self.watches.is_empty() && self.concerns.restores_keys.is_empty())
     }
 
-    /// Whether it adds a foreign key that some rows break.
-    pub(super) fn meets_orphans(&self) -> bool {
-        self.conditions.iter().any(|(code, _)| *code == FOREIGN_KEY_GAP)
+    pub(super) fn made(&self) -> &NewNames {
+        &self.concerns.made
     }
 
     /// What the user must know if the statement meets duplicates: it was to bring back a unique index.
@@ -111,11 +128,13 @@ impl<'a> Sources<'a> {
         Self {
             probe,
             ledger,
+            clients: Clients::default(),
             programs,
             are_programs_current: false,
             collations: BTreeMap::new(),
             uncommitted,
             fingerprints,
+            replays: BTreeMap::new(),
         }
     }
 
@@ -124,6 +143,42 @@ impl<'a> Sources<'a> {
         tools_node.clone_into(&mut self.probe.tools_node);
         (self.ledger, self.are_programs_current) = (Ledger::default(), false);
         self.uncommitted.clear();
+        self.replays.clear();
+        self.clients = Clients::default();
+    }
+
+    /// Names the sessions that are no clients, by node and thread id.
+    pub(super) fn set_aside(&mut self, sessions: Vec<(String, u64)>) {
+        self.clients.aside = sessions;
+    }
+
+    /// What the tool had made before the row change of this digest, which has not committed yet.
+    pub(super) fn made_before(&self, digest: &str) -> Option<NewNames> {
+        self.uncommitted.get(digest).map(|it| it.made.clone())
+    }
+
+    /// The fill to which that row change belongs, if it gets fingerprints.
+    pub(super) fn fill_of(&self, digest: &str) -> Option<Fill> {
+        let filling = self.uncommitted.get(digest)?.fill.as_ref()?;
+        filling.clients_rows.is_some().then(|| filling.fill.clone())
+    }
+
+    /// Takes the fingerprints that the chunks of that row change have taken.
+    pub(super) fn note_chunks(&mut self, digest: &str, fingerprints: Option<Vec<u64>>) {
+        if let Some(filling) = self.uncommitted.get_mut(digest).and_then(|it| it.fill.as_mut()) {
+            filling.of_chunks = fingerprints;
+        }
+    }
+
+    async fn begin_filling(&self, (id, replay): (String, Replay), dialect: Dialect) -> Filling {
+        let fill = Fill { earlier: self.replays.get(&id).cloned(), id, replay, dialect };
+        let clients_rows = match &fill.earlier {
+            _ if !self.probe.may_fingerprint(&fill).await => None,
+            Some(_) if self.fingerprints.knows(&fill.id) => self.probe.clients_rows(&fill, &self.fingerprints).await,
+            Some(_) => None,
+            None => Some(BTreeSet::new()),
+        };
+        Filling { fill, clients_rows, of_chunks: None }
     }
 
     /// Goes on with the ledger of an unfinished start. No fill of it is replayed if somebody has changed the definitions since.
@@ -144,6 +199,13 @@ impl<'a> Sources<'a> {
         self.ledger.take_unsaved(has_failed)
     }
 
+    /// Forgets a fill whose columns were reset.
+    pub(super) fn take_back(&mut self, digest: &str) {
+        self.ledger.remove(|step| step.sent.digest == digest);
+        self.fingerprints.by_fill().remove(digest);
+        self.replays.remove(digest);
+    }
+
     /// The tool has run something whose effect on the rows is unknown, so no fill is computed again after it.
     pub(super) fn forbid_replays(&mut self) {
         self.ledger.update(|sent| sent.may_replay, |sent| sent.may_replay = false);
@@ -152,7 +214,11 @@ impl<'a> Sources<'a> {
     /// Finds out what the next statement needs.
     pub(super) async fn examine(&mut self, sent: Sent, dialect: Dialect) -> Result<Care, ClusterError> {
         let mut care = Care { sent, ..Care::default() };
-        let Some(tables) = self.tables_of(&care.sent, dialect) else { return Ok(care) };
+        let Some(tables) = self.tables_of(&care.sent, dialect) else {
+            care.concerns.opens.extend(self.gap_of_dropped_trigger(&care.sent, dialect).await?);
+            self.check_gaps(&mut care).await?;
+            return Ok(care);
+        };
         if care.sent.kind != SentKind::Schema && !std::mem::replace(&mut self.are_programs_current, true) {
             let present = self.probe.programs(dialect).await?;
             self.programs.retain(|known| present.iter().all(|program| program.object != known.object));
@@ -181,7 +247,36 @@ impl<'a> Sources<'a> {
         );
         self.check_sources(&mut care, &readers, dialect).await;
         self.check_targets_and_keys(&mut care).await?;
+        self.check_gaps(&mut care).await?;
         Ok(care)
+    }
+
+    async fn gap_of_dropped_trigger(&self, sent: &Sent, dialect: Dialect) -> Result<Option<Gap>, ClusterError> {
+        let tree = crate::ddl::parse(&sent.sql, dialect);
+        let trigger = tree.touched().into_iter().next().filter(|_| tree.kind == Kind::DropTrigger);
+        let with_database =
+            |name: ObjectName| Some(TableName::new(name.database_or(sent.database.as_deref())?, &name.name.value));
+        let Some(trigger) = trigger.and_then(with_database) else { return Ok(None) };
+        let is_old =
+            |table: &TableName| !self.ledger.definitions.iter().any(|it| it.table == *table && it.sql.is_none());
+        let table = self.probe.table_of_trigger(&trigger).await?.filter(is_old);
+        Ok(table.map(|table| Gap::of_dropped_trigger(&trigger.table, table)))
+    }
+
+    /// Asks about the gaps that a statement opens on tables which clients use.
+    async fn check_gaps(&mut self, care: &mut Care) -> Result<(), ClusterError> {
+        // Once a name is gone, clients get errors, and nothing shows that they were there.
+        let is_renamed = |(old, new): &&(SourceColumn, Option<SourceColumn>)| {
+            new.as_ref().is_some_and(|new| (&new.table, &new.column.name) != (&old.table, &old.column.name))
+        };
+        let renamed = Vec::from_iter(care.concerns.changes.iter().filter(is_renamed).map(|(old, _)| old.table.clone()));
+        self.clients.watch(&self.probe, &renamed).await?;
+        for gap in std::mem::take(&mut care.concerns.opens) {
+            if self.clients.use_any(&self.probe, &gap.tables).await? {
+                care.conditions.push((gap.code, gap.text));
+            }
+        }
+        Ok(())
     }
 
     /// The tables that a statement names. `None` for a schema change of anything else.
@@ -227,6 +322,7 @@ impl<'a> Sources<'a> {
     async fn learn(&mut self, tables: &BTreeSet<TableName>) -> Result<(), ClusterError> {
         let unknown = Vec::from_iter(tables.iter().filter(|table| !self.ledger.knows(table)).cloned());
         if !unknown.is_empty() {
+            self.clients.note_quiet(&self.probe, &unknown).await?;
             self.ledger.definitions.extend(self.probe.definitions(unknown).await?);
         }
         for TableName { database, .. } in tables {
@@ -303,6 +399,7 @@ impl<'a> Sources<'a> {
                     key.orphans
                 );
                 care.conditions.push((FOREIGN_KEY_GAP, text));
+                care.meets_orphans = true;
             }
         }
         Ok(())
@@ -311,6 +408,10 @@ impl<'a> Sources<'a> {
     /// Notes a statement that is about to be sent. The user has accepted its conditions.
     pub(super) async fn note(&mut self, care: Care, dialect: Dialect) {
         let Care { mut sent, concerns, at_risk, .. } = care;
+        // A tool that has read rows, and now stores some, may be copying them.
+        if sent.kind == SentKind::Rows && !concerns.tables.is_empty() {
+            self.note_writes(&[Write::default()]);
+        }
         if concerns.tables.is_empty() || sent.kind == SentKind::Query && self.ledger.has_done(&sent.digest) {
             return;
         }
@@ -318,19 +419,36 @@ impl<'a> Sources<'a> {
         self.ledger.evidence.extend(at_risk.into_iter().map(|id| (id, Evidence::Accepted)));
         let unseen = concerns.reads.iter().filter(|source| !self.ledger.evidence.contains_key(&source.id));
         self.take_checksums(unseen.cloned().collect()).await;
-        let Concerns { tables, reads, changes, fill, .. } = concerns;
+        let Concerns { tables, reads, changes, fill, made, .. } = concerns;
         // An old column may get NOT NULL after an UPDATE of its NULLs, or of all rows.
         let has = |word| tokens(&sent.sql, dialect).iter().any(|token| token.is_word(&sent.sql, word));
         let may_fill = fill.is_some() || has("NULL") || !has("WHERE");
         if sent.kind != SentKind::Query {
             let is_of_rows = sent.kind == SentKind::Rows;
-            self.uncommitted.insert(sent.digest.clone(), AfterCommit { changes, fill, dialect, is_of_rows });
+            let fill = match fill {
+                Some(fill) => Some(self.begin_filling(fill, dialect).await),
+                None => None,
+            };
+            self.uncommitted.insert(sent.digest.clone(), AfterCommit { changes, fill, is_of_rows, made });
         }
         if sent.kind == SentKind::Schema {
             self.before_commit(std::slice::from_ref(&sent.digest)).await;
         }
         let (tables, reads) = (tables.iter().map(lower).collect(), reads.into_iter().map(|it| it.id).collect());
         self.ledger.push(Step { sent, tables, reads, is_inherited: false }, may_fill, dialect);
+    }
+
+    /// Notes a statement that has run before its turn came. What it has read may have changed since, unseen.
+    pub(super) async fn note_late(&mut self, care: Care, dialect: Dialect) {
+        let unknown = Evidence::Unknown("`migrate` was busy with another statement when the tool read it".to_owned());
+        for source in &care.concerns.reads {
+            self.ledger.evidence.entry(source.id.clone()).or_insert_with(|| unknown.clone());
+        }
+        let (digest, is_of_rows) = (care.sent.digest.clone(), care.sent.kind == SentKind::Rows);
+        self.note(Care { at_risk: Vec::new(), ..care }, dialect).await;
+        if is_of_rows {
+            self.committed(&[Committed { digest, is_sure: false }]).await;
+        }
     }
 
     /// Finds the writes of clients to what these statements change, before their own writes become visible.
@@ -344,7 +462,7 @@ impl<'a> Sources<'a> {
     pub(super) async fn committed(&mut self, statements: &[Committed]) {
         let (mut changed, mut fills) = (Vec::new(), BTreeMap::new());
         for Committed { digest, is_sure } in statements {
-            let Some(AfterCommit { changes, fill, dialect, is_of_rows }) = self.uncommitted.remove(digest) else {
+            let Some(AfterCommit { changes, fill, is_of_rows, .. }) = self.uncommitted.remove(digest) else {
                 continue;
             };
             if is_of_rows {
@@ -359,14 +477,17 @@ impl<'a> Sources<'a> {
                     None => drop(self.ledger.evidence.remove(&before.id)),
                 }
             }
-            fills.extend(fill.map(|(id, replay)| (id, (replay, dialect))));
+            fills.extend(fill.map(|it| (it.fill.id.clone(), it)));
         }
         self.take_checksums(changed).await;
-        for (id, (replay, dialect)) in fills {
+        for (id, Filling { fill, clients_rows, of_chunks }) in fills {
+            let stored = match (of_chunks, clients_rows) {
+                (None, Some(clients_rows)) => self.probe.fingerprints(&fill, &self.fingerprints, &clients_rows).await,
+                (of_chunks, _) => of_chunks,
+            };
             self.fingerprints.by_fill().remove(&id);
-            if let Some(stored) = self.probe.fingerprints(&replay, dialect).await {
-                self.fingerprints.add(&id, stored);
-            }
+            stored.into_iter().for_each(|stored| self.fingerprints.add(&id, stored));
+            self.replays.insert(id, fill.replay);
         }
     }
 

@@ -1,17 +1,21 @@
 //! Reads what the protection of sources needs from the cluster. A dry run reads definitions and sizes only, and so finds each
 //! source unchanged.
 
+use std::collections::BTreeSet;
+
 use super::ledger::Evidence;
 use crate::cluster::facts::{Tables, tables};
 use crate::cluster::{ClusterError, Connector, Session, programs};
-use crate::engine::apply::replay::earlier_fill::take_fingerprints;
+use crate::engine::apply::backfill::ranges::Key;
+use crate::engine::apply::context::fingerprints::{Fill, Fingerprints};
+use crate::engine::apply::replay::earlier_fill::Recorder;
 use crate::engine::apply::step::value_proof::PROVE_WITHIN;
 use crate::engine::apply::watch::checksums;
 use crate::engine::shadow_table::own_triggers::database_collation;
 use crate::engine::shadow_table::surroundings::show_create;
 use crate::plan::facts::TableName;
 use crate::plan::past::FirstDefinition;
-use crate::plan::{Replay, SourceColumn, TriggerKind};
+use crate::plan::{SourceColumn, TriggerKind};
 use crate::server_error;
 use crate::sql::Dialect;
 use crate::text::thousands;
@@ -19,7 +23,7 @@ use crate::usage::Program;
 
 /// The most rows of a table that gets checksums. The tool waits for that scan, even if it only reads one row.
 const MOST_COMPARED_ROWS: u64 = 1_000_000;
-/// The most rows of a fill that gets fingerprints. Each takes eight bytes of memory.
+/// The most rows of a fill that gets fingerprints. Each takes sixteen bytes of memory.
 const MOST_FINGERPRINTS: u64 = 20_000_000;
 const SEE_ALL_COMMITS: &str = "SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1";
 
@@ -32,7 +36,10 @@ pub(super) struct Probe<'a> {
 
 impl Probe<'_> {
     /// Asks the first node that takes a session.
-    async fn ask<T>(&self, look: impl AsyncFnOnce(&mut Session) -> Result<T, ClusterError>) -> Result<T, ClusterError> {
+    pub(super) async fn ask<T>(
+        &self,
+        look: impl AsyncFnOnce(&mut Session) -> Result<T, ClusterError>,
+    ) -> Result<T, ClusterError> {
         let mut nodes = Vec::from_iter(self.connector.nodes());
         nodes.sort_by_key(|node| node.name == self.tools_node);
         let mut failure = ClusterError::Unsupported("No node is configured.".to_owned());
@@ -81,6 +88,15 @@ impl Probe<'_> {
         Ok(all)
     }
 
+    /// The table of a trigger; `None` if there is no such trigger.
+    pub(super) async fn table_of_trigger(&self, trigger: &TableName) -> Result<Option<TableName>, ClusterError> {
+        const TABLE: &str =
+            "SELECT event_object_table FROM information_schema.triggers WHERE trigger_schema = ? AND trigger_name = ?";
+        let table =
+            self.ask(async |session| session.query_with(TABLE, (&trigger.database, &trigger.table)).await?.scalar());
+        Ok(table.await?.map(|table: String| TableName::new(&trigger.database, table)))
+    }
+
     /// The present checksums of some columns of one table.
     pub(super) async fn checksums(&self, sources: &[SourceColumn]) -> Vec<Evidence> {
         let Some(first) = sources.first() else { return Vec::new() };
@@ -100,14 +116,40 @@ impl Probe<'_> {
         }
     }
 
-    /// What a fill has just stored. `None` if that is too much, or cannot be read.
-    pub(super) async fn fingerprints(&self, replay: &Replay, dialect: Dialect) -> Option<Vec<u64>> {
-        let table = &replay.updates.first().filter(|_| !self.is_dry)?.parts.table;
-        let read = self.ask(async |session| match rows(session, table).await? {
-            ..=MOST_FINGERPRINTS => take_fingerprints(session, replay, dialect).await.map(Some),
-            _ => Ok(None),
+    /// Whether a fill is small enough for fingerprints.
+    pub(super) async fn may_fingerprint(&self, fill: &Fill) -> bool {
+        let Some(first) = fill.replay.updates.first().filter(|_| !self.is_dry) else { return false };
+        let rows = self.ask(async |session| rows(session, &first.parts.table).await).await;
+        rows.is_ok_and(|rows| rows <= MOST_FINGERPRINTS)
+    }
+
+    /// Before a further statement of a fill: the rows in which clients have stored a value since the last one.
+    pub(super) async fn clients_rows(&self, fill: &Fill, known: &Fingerprints) -> Option<BTreeSet<Key>> {
+        self.record(fill, known, async |recorder, session| recorder.all_clients_rows(session).await).await
+    }
+
+    /// What a statement of a fill has just stored as one transaction.
+    pub(super) async fn fingerprints(
+        &self,
+        fill: &Fill,
+        known: &Fingerprints,
+        clients_rows: &BTreeSet<Key>,
+    ) -> Option<Vec<u64>> {
+        self.record(fill, known, async |recorder, session| recorder.all_fingerprints(session, clients_rows).await).await
+    }
+
+    /// `None` if the rows cannot be read. Without fingerprints a replay only asks more.
+    async fn record<T>(
+        &self,
+        fill: &Fill,
+        known: &Fingerprints,
+        read: impl AsyncFnOnce(&Recorder<'_>, &mut Session) -> Result<T, ClusterError>,
+    ) -> Option<T> {
+        let read = self.ask(async |session| match Recorder::open(session, fill, known).await? {
+            Some(recorder) => read(&recorder, session).await.map(Some),
+            None => Ok(None),
         });
-        read.await.inspect_err(|error| tracing::info!("A fill of {table} has no fingerprints. {error}")).ok()?
+        read.await.inspect_err(|error| tracing::info!("A fill has no fingerprints. {error}")).ok()?
     }
 
     /// The first value of a query on the rows, or 0 if it has no row or the server rejects it.

@@ -9,13 +9,13 @@ use crate::engine::planner::cluster_state::unobservable_failure;
 use crate::engine::planner::{Once, Request};
 use crate::engine::runtime::past_runs::{Unfinished, unfinished};
 use crate::failure::Failure;
-use crate::migration::{Direction, FileId};
+use crate::migration::{Direction, FileId, Text};
 use crate::plan::check::{Finding, Verdict};
 use crate::plan::files::corrected::{Mismatch, rest_after_applied};
 use crate::plan::files::ledger::Record;
 use crate::plan::files::pending::{APPLIED_BEFORE, PARTLY_APPLIED};
 use crate::plan::files::planned::{FileState, PlannedFile};
-use crate::plan::{COPIED_MEANWHILE, WRITTEN_KEYS_TABLE, WatchRecord};
+use crate::plan::{COPIED_MEANWHILE, WRITTEN_KEYS_TABLE, Watch, WatchRecord};
 use crate::run::RunKind;
 use crate::sql::Dialect;
 
@@ -54,8 +54,14 @@ pub(super) async fn add_progress(
     for (database, ledger) in &mut ledgers.by_database {
         for record in ledger.partial_mut() {
             let Some(run) = journal.run(&record.run).await.map_err(unobservable_failure)? else { continue };
-            let records =
-                unfinished(journal, &run).await.map_err(unobservable_failure)?.map(|it| it.records).unwrap_or_default();
+            let stopped = unfinished(journal, &run).await.map_err(unobservable_failure)?;
+            let is_given = |text: &Text| text.id.as_ref().is_some_and(|id| id.name == record.id.name);
+            if let Some(stopped) =
+                stopped.as_ref().filter(|_| request.is_for(database) && request.texts.iter().any(is_given))
+            {
+                refuse_unwatched_source(request, stopped)?;
+            }
+            let records = stopped.map(|it| it.records).unwrap_or_default();
             let is_it = |file: &PlannedFile| file.database == *database && file.name == record.id.name;
             record.applied = records.into_iter().find(is_it).and_then(|file| file.applied);
         }
@@ -71,14 +77,32 @@ pub(super) async fn add_progress(
     Ok(Some(run))
 }
 
-/// Refuses if clients have written to a backfill's source since it ran: only the stopped run could have copied those writes over.
-async fn refuse_lost_writes(journal: &mut Journal, request: &Request, stopped: &Unfinished) -> Result<(), Failure> {
-    let later = stopped.plan.statements.iter().filter(|statement| statement.index >= stopped.next);
+/// The watches of a stopped run whose backfill has run, and whose source is still to go. None if the user accepts the loss.
+fn open_watches<'s>(request: &Request, stopped: &'s Unfinished) -> Vec<&'s Watch> {
+    let is_accepted = request.accepted.iter().any(|code| code == COPIED_MEANWHILE || code == PARTLY_APPLIED);
+    let later = stopped.plan.statements.iter().filter(|statement| statement.index >= stopped.next && !is_accepted);
     // Rows that are left NULL are no loss: the row check before NOT NULL shows them.
-    let watches = later.flat_map(|statement| &statement.watches).filter(|watch| {
+    let is_open = |watch: &&Watch| {
         watch.from < stopped.next && watch.records && watch.replay.as_ref().is_none_or(|it| it.where_null.is_none())
-    });
-    for watch in watches.filter(|_| !request.accepted.iter().any(|code| code == COPIED_MEANWHILE)) {
+    };
+    later.flat_map(|statement| &statement.watches).filter(is_open).collect()
+}
+
+/// Refuses to go on after a backfill whose triggers went with its aborted run.
+fn refuse_unwatched_source(request: &Request, stopped: &Unfinished) -> Result<(), Failure> {
+    let Some(watch) = open_watches(request, stopped).into_iter().find(|it| !it.destroys_nothing) else { return Ok(()) };
+    Err(Failure::refused(format!(
+        "An aborted run has applied this file up to a backfill from {}. Nothing has recorded what clients have written there \
+         since, and the rest of the file would lose those writes. Nothing was changed.",
+        watch.table
+    ))
+    .hint(format!("Bring them over, and add `--accept {COPIED_MEANWHILE}`.")))
+}
+
+/// Refuses if clients have written to a backfill's source since it ran: only the stopped run could have copied those
+/// writes over.
+async fn refuse_lost_writes(journal: &mut Journal, request: &Request, stopped: &Unfinished) -> Result<(), Failure> {
+    for watch in open_watches(request, stopped) {
         let sql = format!(
             "SELECT COUNT(*) FROM {}.{WRITTEN_KEYS_TABLE} WHERE {}",
             journal.database(),

@@ -122,6 +122,10 @@ impl Counter<'_> {
         let (most, large_above) =
             (row.max_unchunked_rows(max_unchunked_rows(self.max_stall)), row.max_rows_without_consent(self.max_stall));
         let mut few = examined.filter(|rows| *rows <= most);
+        // Such chunks cost a fence or a question, so the rows that match decide, and not those that are examined.
+        if few.is_none() && has_chunks && facts.rows.as_ref().is_some_and(|rows| !rows.chunks_freely()) {
+            few = rows_written_if_few(session, analysis, &tables, most, self.patience()).await;
+        }
         if !has_chunks && is_counted && (few.is_none() || rows > most) {
             few = Some(rows).filter(|rows| *rows <= large_above);
         } else if !has_chunks && few.is_none() {

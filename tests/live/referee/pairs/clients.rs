@@ -23,6 +23,10 @@ pub enum Manner {
     WritesBothAlike,
     /// It stores a row's copy in the new table of a move itself.
     CopiesRows,
+    /// One statement exchanges the sources of two rows that lie far apart. Half a migration in between shows in both.
+    SwapsValues,
+    /// It sets a new column back to NULL.
+    ClearsValues,
 }
 
 /// Which row a round takes. The table is loaded with the even numbers.
@@ -110,6 +114,22 @@ pub const CLIENTS: &[Client] = &[
         name: "copies-rows",
         statements: &[("INSERT IGNORE INTO detail SELECT <key>, src FROM t WHERE <row> -- counts as: DO 0", Row::Loaded)],
         manner: Manner::CopiesRows,
+        ..NONE
+    },
+    Client {
+        name: "swaps-values",
+        statements: &[(
+            "UPDATE t SET src = (SELECT total FROM (SELECT SUM(src) AS total FROM t WHERE <row> OR <far row>) AS pair) - src \
+             WHERE <row> OR <far row>",
+            Row::Loaded,
+        )],
+        manner: Manner::SwapsValues,
+        ..NONE
+    },
+    Client {
+        name: "clears-values",
+        statements: &[("UPDATE t SET cents = NULL WHERE <row> AND cents IS NOT NULL", Row::Loaded)],
+        manner: Manner::ClearsValues,
         ..NONE
     },
 ];

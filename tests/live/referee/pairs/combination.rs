@@ -6,7 +6,6 @@ use galera_schema::sandbox::workload::Habit;
 
 use super::clients::{CLIENTS, Client, Manner};
 use super::fault::Fault;
-use super::limits::LIMITS;
 use super::migrations::{Kind, Shape};
 use super::settings::{Policy, Session};
 use super::traits::{Column, Trait, USUAL_COLUMNS, USUAL_KEY};
@@ -51,9 +50,15 @@ impl Combination {
             }
             Manner::WritesBothAlike => !self.shape.alike.is_empty() && !assigns_source,
             Manner::CopiesRows => self.shape.fills == "detail",
+            // Beside these shapes a write counts row by row, and a row with another key counts as a new one.
+            Manner::SwapsValues | Manner::ChangesKeys if self.shape.is_row_by_row => false,
+            Manner::SwapsValues => self.shape.write.starts_with("src") && !assigns_source,
+            Manner::ClearsValues => self.shape.may_be_cleared && self.all(|it| it.triggers_write).is_empty(),
             _ => true,
         };
-        !clash && suits_client
+        // Such a trigger would make each write one to the source, and a fill that keeps its source does not follow those.
+        let writes_kept_source = self.shape.kind == Kind::Fill && assigns_source && !self.client.statements.is_empty();
+        !clash && suits_client && !writes_kept_source
     }
 
     /// A client's row in a new table fails the tool's INSERT under `migrate` as it does in a direct run, so that client stays away.
@@ -79,7 +84,6 @@ impl Combination {
         if !self.client.statements.is_empty() {
             settings.extend(self.client_settings());
         }
-        settings.extend(LIMITS.iter().filter(|limit| (limit.applies)(self)).map(|limit| ("limit", limit.name.into())));
         settings.retain(|(_, value)| !value.is_empty());
         Case {
             about: vec![format!("Seed {seed}, {self}{}", fault.map_or(String::new(), |fault| format!(", {fault}")))],
@@ -93,10 +97,6 @@ impl Combination {
 
     pub fn is_migrate(&self) -> bool {
         self.door == "migrate"
-    }
-
-    pub fn has_numeric_key(&self) -> bool {
-        matches!(self.key(), [(_, kind, _)] if kind.starts_with("INT"))
     }
 
     /// The texts that the table's traits have in a field.
@@ -224,7 +224,10 @@ impl Combination {
         let only_before = if self.all(|it| it.triggers_write).is_empty() { " AND src >= 0" } else { "" };
         let statement = |sql: &str, number: String| {
             let key_is = |number: &str| list(self.key(), |(name, _, value)| format!("{name} = {}", at(value, number)));
-            let row_is = self.key().iter().map(|(name, _, value)| format!("{name} = {}", at(value, &number)));
+            let row_is = |number: &str| {
+                Vec::from_iter(self.key().iter().map(|(name, _, value)| format!("{name} = {}", at(value, number))))
+                    .join(" AND ")
+            };
             let other = |(name, _, value): &Column| at(value, &number) + if *name == "src" { " + 251" } else { "" };
             // An odd number at the other end of the table, so that the row crosses the chunks.
             let mirrored = format!("({} - {number})", 2 * self.policy.rows + 1);
@@ -233,7 +236,8 @@ impl Combination {
                 ("<write>", self.shape.write.into()),
                 ("<only before>", only_before.into()),
                 ("<alike>", self.shape.alike.into()),
-                ("<row>", row_is.collect::<Vec<_>>().join(" AND ")),
+                ("<row>", row_is(&number)),
+                ("<far row>", row_is(&format!("({mirrored} + 1)"))),
                 ("<other key>", key_is(&mirrored)),
                 ("<values>", values(&written, &number)),
                 ("<other values>", list(&written, other)),
@@ -243,11 +247,23 @@ impl Combination {
         self.client.statements.iter().map(|(sql, row)| statement(sql, row.number(self.rounds()))).collect()
     }
 
+    /// The right answer if the run asks about the values in new columns. Empty where it has no cause to ask.
+    fn answer_on_values(&self) -> &'static str {
+        // No trigger has seen what came before a tool's DROP, so a row that was replaced looks like one that was cleared.
+        let looks_cleared = self.is_migrate() && self.client.name == "replaces";
+        match self.client.manner {
+            Manner::ClearsValues => "keep-client-values",
+            Manner::SavesWholeRows => "recompute-values",
+            _ if self.shape.draws_defaults || looks_cleared => "recompute-values",
+            _ => "",
+        }
+    }
+
     fn client_settings(&self) -> [(&'static str, String); 8] {
         let manner = self.client.manner;
-        // Three clients name a new column or table, which is not there from the start, or not yet on every node.
+        // Four clients name a new column or table, which is not there from the start, or not yet on every node.
         let errors = match manner {
-            Manner::WritesBothAlike => [self.shape.errors, "1054"].join(" "),
+            Manner::WritesBothAlike | Manner::ClearsValues => [self.shape.errors, "1054"].join(" "),
             Manner::CopiesRows => [self.shape.errors, "1146"].join(" "),
             Manner::SavesWholeRows => [self.shape.errors, "1054", self.shape.stale_errors].join(" "),
             _ => self.shape.errors.into(),
@@ -256,7 +272,7 @@ impl Combination {
             ("client habit", self.habit.name().into()),
             ("client session", self.session.client.into()),
             ("client saves", if manner == Manner::SavesWholeRows { "whole rows" } else { "" }.into()),
-            ("may ask", if manner == Manner::SavesWholeRows || self.shape.draws_defaults { "yes" } else { "" }.into()),
+            ("may ask", self.answer_on_values().into()),
             ("client rounds", self.rounds().to_string()),
             ("client reconnects after", "300".into()),
             ("client twin", "between".into()),

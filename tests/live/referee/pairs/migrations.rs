@@ -21,6 +21,10 @@ pub struct Shape {
     pub stale_errors: &'static str,
     /// No trigger can tell a new column's default from a value that a client has inserted.
     pub draws_defaults: bool,
+    /// It runs in chunks beside clients without a watch.
+    pub is_row_by_row: bool,
+    /// It fills `cents`, which may be NULL at any time.
+    pub may_be_cleared: bool,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -46,6 +50,8 @@ const DEFINITION: Shape = Shape {
     errors: "",
     stale_errors: "",
     draws_defaults: false,
+    is_row_by_row: false,
+    may_be_cleared: false,
 };
 const IN_PLACE: Shape = Shape { kind: Kind::InPlace, ..DEFINITION };
 const MOVE: Shape = Shape { kind: Kind::Move, errors: "1054", ..DEFINITION };
@@ -55,6 +61,7 @@ const TO_CENTS: Shape = Shape { fills: "t.cents", alike: "cents = src * 100", ..
 pub const SHAPES: &[Shape] = &[
     Shape {
         name: "fill-drop",
+        may_be_cleared: true,
         sql: "ALTER TABLE t ADD cents BIGINT; UPDATE t SET cents = src * 100<where>; <drop>",
         ..TO_CENTS
     },
@@ -136,6 +143,7 @@ pub const SHAPES: &[Shape] = &[
     },
     Shape {
         name: "fill-by-join",
+        may_be_cleared: true,
         table: Trait {
             first: "CREATE TABLE rate (of_state VARCHAR(4) PRIMARY KEY, factor INT); INSERT INTO rate VALUES ('new', 100), ('paid', 90)",
             ..PLAIN
@@ -156,6 +164,7 @@ pub const SHAPES: &[Shape] = &[
     },
     Shape {
         name: "own-insert",
+        may_be_cleared: true,
         sql: "ALTER TABLE t ADD cents BIGINT; UPDATE t SET cents = src * 100<where>; \
               INSERT INTO t (<columns>, cents) VALUES (<own row>, -1); <drop>",
         ..TO_CENTS
@@ -213,6 +222,7 @@ pub const SHAPES: &[Shape] = &[
         sql: "ALTER TABLE t ADD cents BIGINT; UPDATE t SET cents = src * 100 WHERE cents IS NULL; \
               ALTER TABLE t MODIFY cents BIGINT NOT NULL",
         kind: Kind::Fill,
+        is_row_by_row: true,
         // The source stays, so nothing promises that `cents` follows it.
         write: "name = CONCAT(name, '.')",
         errors: "1048 1364",
@@ -223,6 +233,7 @@ pub const SHAPES: &[Shape] = &[
         sql: "ALTER TABLE t ADD cents BIGINT, ADD twice BIGINT; UPDATE t SET cents = src * 100, twice = qty * 2; \
               ALTER TABLE t MODIFY twice BIGINT NOT NULL",
         kind: Kind::Fill,
+        is_row_by_row: true,
         fills: "t.cents t.twice",
         write: "name = CONCAT(name, '.')",
         errors: "1048 1364",
@@ -232,6 +243,7 @@ pub const SHAPES: &[Shape] = &[
         name: "fill-two",
         sql: "ALTER TABLE t ADD cents BIGINT, ADD twice BIGINT; UPDATE t SET cents = src * 100, twice = qty * 2<where>",
         kind: Kind::Fill,
+        is_row_by_row: true,
         fills: "t.cents t.twice",
         // Only one of the two.
         alike: "cents = src * 100",
@@ -242,12 +254,13 @@ pub const SHAPES: &[Shape] = &[
         name: "fill-beside-old-column",
         sql: "ALTER TABLE t ADD cents BIGINT; UPDATE t SET cents = src * 100, code = -qty<where>",
         kind: Kind::Fill,
+        is_row_by_row: true,
         fills: "t.cents t.code",
         alike: "cents = src * 100",
         write: "name = CONCAT(name, '.')",
         ..DEFINITION
     },
-    Shape { name: "purge", sql: "DELETE FROM t WHERE src > 40<and>", ..IN_PLACE },
+    Shape { name: "purge", sql: "DELETE FROM t WHERE src > 40<and>", is_row_by_row: true, ..IN_PLACE },
     Shape { name: "raise", sql: "UPDATE t SET src = src * 2<where>", ..IN_PLACE },
     Shape {
         name: "dedupe",
@@ -256,6 +269,7 @@ pub const SHAPES: &[Shape] = &[
               ALTER TABLE t DROP KEY of_code, ADD UNIQUE KEY one_code (code)",
         // Some of the client's new rows repeat a code, which is valid only before the migration.
         errors: "1062",
+        is_row_by_row: true,
         ..IN_PLACE
     },
     Shape {

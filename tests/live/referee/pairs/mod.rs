@@ -2,13 +2,12 @@
 //!
 //! Each axis is a table of data, in `migrations`, `traits`, `clients` and `settings`; the cause of a new fault gets a row there.
 //! `draw` picks the values of a seed, and `combination` makes their case. `operator` runs it and follows each `Next:`, in a
-//! fifth of the cases after a `fault`. `verdict` compares the end with the plain server, and only `limits` excuses a difference.
+//! fifth of the cases after a `fault`. `verdict` compares the end with the plain server, and excuses no difference.
 
 mod clients;
 mod combination;
 mod draw;
 mod fault;
-mod limits;
 mod migrations;
 mod operator;
 mod settings;

@@ -50,12 +50,13 @@ pub async fn operate(cluster: &Sandbox, case: &Case) -> Result<Story, Trouble> {
 
     let (mut attempts, mut fault) = (Vec::new(), case.get("fault").map(str::parse).transpose()?);
     let mut next = Some(first.clone());
+    let answer = case.get("may ask").filter(|code| code.ends_with("-values")).unwrap_or("recompute-values");
     while let Some(words) = next.filter(|_| attempts.len() < MOST_COMMANDS) {
         if attempts.len() == 1 && !case.client.is_empty() {
             tokio::time::sleep(STANDSTILL).await;
         }
         let attempt = start(cluster, folder.path(), words, fault.take(), &order).await?;
-        next = attempt.next_words(&first).await?;
+        next = attempt.next_words(&first, answer).await?;
         attempts.push(attempt);
     }
     order.send_replace(Order::Stop);
@@ -146,7 +147,14 @@ impl Attempt {
 
     /// `migrate` has stopped the tool before a statement that would lose what clients have written.
     pub fn has_found_writes(&self) -> bool {
-        self.ran.code != 0 && ["[copied-meanwhile]", "[foreign-key-gap]"].iter().any(|code| self.says(code))
+        let codes = ["[copied-meanwhile]", "[foreign-key-gap]", "[unique-key-gap]"];
+        self.ran.code != 0 && codes.iter().any(|code| self.says(code))
+    }
+
+    /// It has asked because clients use a table, whether or not one of their writes has come in between.
+    pub fn has_found_clients(&self) -> bool {
+        self.ran.code != 0
+            && ["Clients use ", "Clients know the name", "Clients write to "].iter().any(|it| self.says(it))
     }
 
     /// The error at which the client under `migrate` has stopped.
@@ -154,8 +162,8 @@ impl Attempt {
         self.ran.stderr.lines().find(|line| line.starts_with("ERROR "))
     }
 
-    /// What a person types next. `first` is the command that runs the migration.
-    async fn next_words(&self, first: &[String]) -> Result<Option<Vec<String>>, Trouble> {
+    /// What a person types next. `first` is the command that runs the migration, and `answer` the one on the values of clients.
+    async fn next_words(&self, first: &[String], answer: &str) -> Result<Option<Vec<String>>, Trouble> {
         let words = |line: &str| Some(line.split(' ').map(String::from).collect());
         let under_migrate = first[0] == "migrate";
         Ok(match self.ran.code {
@@ -163,9 +171,9 @@ impl Attempt {
             0 if under_migrate && self.is("resume") => Some(first.to_vec()),
             0 => None,
             _ if self.leaves_question_to_tool() => Some(first.to_vec()),
-            _ if self.asks() => words(&format!("resume --yes {RECOMPUTE}")),
+            _ if self.asks() => words(&format!("resume --yes --accept {answer}")),
             _ if self.asks_tool() => {
-                let answer = RECOMPUTE.split(' ').map(String::from);
+                let answer = ["--accept", answer].map(String::from);
                 Some(first[..1].iter().cloned().chain(answer).chain(first[1..].iter().cloned()).collect())
             }
             // A killed program says nothing. Under `migrate`, `resume` must work as well as a second start.

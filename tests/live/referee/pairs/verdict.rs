@@ -6,7 +6,6 @@ use futures_util::future::try_join_all;
 use galera_schema::sandbox::Node;
 use mysql_async::prelude::Queryable;
 
-use super::limits::{Evidence, LATE_REPLAY, excuse_for_stop, written_by_backfill};
 use super::operator::{Attempt, Story, operate};
 use crate::referee::case::Case;
 use crate::referee::client::Ledger;
@@ -27,6 +26,8 @@ const COMMIT_UNKNOWN: &str = "it is unknown whether it was committed";
 /// Errors that `docs/troubleshooting/errors.md` gives clients beside any migration, with words of their message.
 const STATED_ERRORS: [(u16, &str); 2] = [(1020, "Record has changed"), (1064, "has an error in its body")];
 
+/// How the plan of a statement under `migrate` shows that it replays an earlier fill.
+const LATE_REPLAY: &str = "\"earlier\":{\"fill\"";
 /// Methods, by what the plans in the journal or the program's lines say.
 const PLANNED: [(&str, &str); 3] =
     [("replay", "\"backfill-replayed\""), ("replay", LATE_REPLAY), ("fence", "\"writes-fenced\"")];
@@ -56,7 +57,7 @@ pub async fn play(servers: &Servers, case: &Case) -> Result<Verdict, Trouble> {
     let printed = PRINTED.iter().filter(|(_, sign)| story.attempts.iter().any(|it| it.ran.stderr.contains(sign)));
     let methods: BTreeSet<_> = planned.chain(printed).map(|(method, _)| *method).collect();
 
-    let hearing = Hearing { servers, case, story: &story, plans: &plans, was_chunked: methods.contains("parts") };
+    let hearing = Hearing { servers, case, story: &story, plans: &plans };
     // The run may be open, and the next case would be refused for that.
     let mut verdict =
         hearing.verdict().await.unwrap_or_else(|trouble| Verdict::spoilt(Outcome::Broken, trouble.to_string()));
@@ -99,10 +100,9 @@ async fn rejection(servers: &Servers, case: &Case) -> Result<Option<String>, Tro
 enum End {
     /// The migration has run.
     Done,
-    /// A statement was refused, or has failed as a limit says. These lines have run before it.
+    /// A statement was refused. These lines have run before it.
     Declined {
         ran: String,
-        limit: Option<&'static str>,
     },
     /// The program has advised `abort`, and that has ended the run.
     Aborted,
@@ -111,20 +111,11 @@ enum End {
     Stranded,
 }
 
-/// How the cluster compares with the plain server.
-#[derive(Default)]
-struct Findings {
-    faults: Vec<String>,
-    /// The limits that excuse all other differences.
-    limits: BTreeSet<&'static str>,
-}
-
 struct Hearing<'a> {
     servers: &'a Servers,
     case: &'a Case,
     story: &'a Story,
     plans: &'a str,
-    was_chunked: bool,
 }
 
 impl Hearing<'_> {
@@ -141,20 +132,17 @@ impl Hearing<'_> {
         if let found @ [_, ..] = nodes_unlike(self.servers, &after).as_slice() {
             return Ok(Verdict::spoilt(wrong, found.join("; ")));
         }
-        let Findings { mut faults, mut limits } = match &end {
+        let mut faults = match &end {
             // The fill lacks the writes of which the question speaks.
             End::Declined { .. } if self.story.last().says("[copied-meanwhile]") => {
                 self.compare_source(&after[0]).await?
             }
             End::Declined { ran, .. } => self.compare(&after[0], ran).await?,
             End::Aborted => self.compare_source(&after[0]).await?,
-            End::Undone => Findings::default(),
+            End::Undone => Vec::new(),
             End::Done | End::Stranded => self.compare(&after[0], &self.case.migration).await?,
         };
         faults.extend(self.client_errors());
-        if let End::Declined { limit: Some(limit), .. } = end {
-            limits.insert(limit);
-        }
         let earlier = &self.story.attempts[..self.story.attempts.len() - 1];
         let outcome = match end {
             _ if !faults.is_empty() => return Ok(Verdict::new(wrong, faults.join("; "))),
@@ -162,17 +150,18 @@ impl Hearing<'_> {
             _ if earlier.iter().any(|attempt| !self.may_end_so(attempt)) => Outcome::Stopped,
             End::Aborted if self.story.says(WRITTEN_PAST_FENCE) => Outcome::Aborted,
             End::Aborted => Outcome::Stranded,
-            _ if !limits.is_empty() => Outcome::Excused,
+            End::Declined { .. } if self.story.last().has_found_clients() => Outcome::Asked,
             End::Declined { .. } if self.story.last().has_found_writes() => match self.story.ledger.writes.is_empty() {
                 true => Outcome::Stopped,
                 false => Outcome::Asked,
             },
             End::Declined { .. } => return Ok(Verdict::new(Outcome::Refused, self.story.last().ending())),
-            _ if earlier.iter().any(|attempt| attempt.asks() || attempt.asks_tool()) => Outcome::Asked,
+            _ if earlier.iter().any(|attempt| attempt.asks() || attempt.asks_tool() || attempt.has_found_clients()) => {
+                Outcome::Asked
+            }
             _ => Outcome::Run,
         };
-        let headings = limits.iter().map(|limit| format!("limit {limit}")).collect();
-        Ok(Verdict { headings, ..Verdict::new(outcome, Vec::from_iter(limits).join(", ")) })
+        Ok(Verdict::new(outcome, String::new()))
     }
 
     fn end(&self) -> End {
@@ -180,7 +169,7 @@ impl Hearing<'_> {
         match last.ran.code {
             0 if last.is("abort") => End::Aborted,
             0 => End::Done,
-            3 | 4 if is_first && last.is("apply") => End::Declined { ran: String::new(), limit: None },
+            3 | 4 if is_first && last.is("apply") => End::Declined { ran: String::new() },
             5 if is_first => End::Undone,
             _ => last.error().and_then(|error| self.declined(error)).unwrap_or(End::Stranded),
         }
@@ -189,11 +178,8 @@ impl Hearing<'_> {
     /// The end of `migrate` at this error of its client.
     fn declined(&self, error: &str) -> Option<End> {
         let ran = lines_before(self.case, error)?;
-        let is_first = is_refusal(error) && ran.lines().all(|line| line.starts_with("SET "));
-        if is_first || self.story.last().has_found_writes() {
-            return Some(End::Declined { ran, limit: None });
-        }
-        Some(End::Declined { ran, limit: Some(excuse_for_stop(self.case, error)?) })
+        // `migrate` sees one statement at a time, so it can only refuse after the earlier ones have run.
+        (is_refusal(error) || self.story.last().has_found_writes()).then_some(End::Declined { ran })
     }
 
     /// Whether a command that another has followed was right to end as it did.
@@ -222,43 +208,12 @@ impl Hearing<'_> {
     }
 
     /// Compares with the plain client, which has run `migration`.
-    async fn compare(&self, ours: &Snapshot, migration: &str) -> Result<Findings, Trouble> {
-        let (twins, found) =
-            explain(self.servers, self.case, &self.story.ledger, migration, &(ours, Vec::new())).await?;
-        if found.is_empty() || found.iter().any(|text| !text.starts_with("rows of ")) {
-            return Ok(Findings { faults: found, ..Findings::default() });
-        }
-        let rows = ours.differences(&twins.iter().map(|twin| &twin.snapshot).collect::<Vec<_>>());
-        self.excuse(rows, !["DROP src", "DROP old_src", "DROP TABLE"].iter().any(|drop| migration.contains(drop))).await
-    }
-
-    /// Sorts the differing rows into those that a limit excuses, and faults.
-    async fn excuse(&self, rows: Vec<Difference>, has_source: bool) -> Result<Findings, Trouble> {
-        let (untouched, written) = (self.twin("", "", "").await?, self.twin("", &self.writes(), "").await?);
-        let written = written.zip(untouched).map(|(written, untouched)| written.differences(&[&untouched]));
-        let written = written.into_iter().flatten().filter(|row| row.table == "t").map(|row| row.key).collect();
-        let was_stopped = self.story.attempts[0].was_hit;
-        let evidence = Evidence {
-            case: self.case,
-            plans: self.plans,
-            was_chunked: self.was_chunked,
-            has_source,
-            was_stopped,
-            written,
-        };
-
-        let (mut limits, mut unexcused) = (BTreeSet::new(), Vec::new());
-        for row in rows {
-            match evidence.excuse(&row) {
-                Some(limit) => drop(limits.insert(limit)),
-                None => unexcused.push(row),
-            }
-        }
-        Ok(Findings { faults: summary(&unexcused), limits })
+    async fn compare(&self, ours: &Snapshot, migration: &str) -> Result<Vec<String>, Trouble> {
+        Ok(explain(self.servers, self.case, &self.story.ledger, migration, &(ours, Vec::new())).await?.1)
     }
 
     /// Any number of statements may have run, after `abort` the last in part. Apart from what they fill, `t` must hold each write.
-    async fn compare_source(&self, ours: &Snapshot) -> Result<Findings, Trouble> {
+    async fn compare_source(&self, ours: &Snapshot) -> Result<Vec<String>, Trouble> {
         let (migration, writes) = (&self.case.migration, self.writes());
         let mut twins = Vec::new();
         for end in [0].into_iter().chain(migration.match_indices('\n').map(|(end, _)| end)) {
@@ -266,17 +221,17 @@ impl Hearing<'_> {
             twins.extend(self.twin(&migration[..end], &writes, "").await?);
         }
         twins.retain(|twin| twin.columns_of("t") == ours.columns_of("t"));
-        let mut filled = written_by_backfill(self.case);
+        let mut filled =
+            Vec::from_iter(["fills", "stamps", "triggers write"].into_iter().flat_map(|it| self.case.words(it)));
         filled.retain(|name| *name != "t");
         let mut rows = ours.differences(&twins.iter().collect::<Vec<_>>());
         rows.retain(|row| row.table == "t" && !row.is_in(&filled));
 
-        let Findings { mut faults, limits } =
-            if rows.is_empty() { Findings::default() } else { self.excuse(rows, true).await? };
+        let mut faults = summary(&rows);
         faults.extend(twins.is_empty().then(|| "definition of t: no statement leaves these columns".into()));
         let triggers = ours.names().filter(|name| name.starts_with("trigger galera_schema_"));
         faults.extend(triggers.map(|name| format!("definition of {name}: it is left over")));
-        Ok(Findings { faults, limits })
+        Ok(faults)
     }
 
     fn writes(&self) -> String {

@@ -1,0 +1,132 @@
+//! Which rows a statement on one table takes, as far as its text shows that: the same ones as another statement, or none of them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use sqlparser::ast::{BinaryOperator, Expr, Value};
+
+use super::parser::{column_of, name, targets};
+use super::tree::{Tree, conjuncts};
+use crate::sql::Dialect;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Selection {
+    /// The whole WHERE, as the parser prints it.
+    condition: Option<String>,
+    /// The columns that the WHERE compares with constants, in lower case, each with the values that match.
+    matches: BTreeMap<String, BTreeSet<Constant>>,
+    /// The columns that an UPDATE sets, each with its value if that is a constant.
+    stores: BTreeMap<String, Option<Constant>>,
+}
+
+/// A constant in a form in which no collation takes two different ones for equal.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Constant {
+    Null,
+    Integer(i64),
+    /// A word of ASCII letters, digits and underscores, in lower case.
+    Word(String),
+}
+
+impl Constant {
+    fn of(expr: &Expr) -> Option<Self> {
+        let Expr::Value(it) = expr else { return None };
+        let is_word = |text: &str| {
+            !text.starts_with(|first: char| first.is_ascii_digit())
+                && text.chars().all(|it| it.is_ascii_alphanumeric() || it == '_')
+        };
+        match &it.value {
+            Value::Null => Some(Self::Null),
+            Value::Boolean(value) => Some(Self::Integer((*value).into())),
+            Value::SingleQuotedString(text) if is_word(text) => Some(Self::Word(text.to_ascii_lowercase())),
+            Value::Number(text, _) | Value::SingleQuotedString(text) => text.parse().ok().map(Self::Integer),
+            _ => None,
+        }
+    }
+
+    /// A word and a number can be equal: in an ENUM, or where the server reads the word as 0.
+    fn differs_from(&self, other: &Self) -> bool {
+        self != other && !matches!((self, other), (Self::Integer(_), Self::Word(_)) | (Self::Word(_), Self::Integer(_)))
+    }
+}
+
+impl Selection {
+    /// `None` unless the statement finds its rows in one table.
+    pub(crate) fn of(sql: &str, dialect: Dialect) -> Option<Self> {
+        let tree = Tree::read(sql, dialect)?;
+        let [only] = tree.tables().all[..] else { return None };
+        let table = only.alias_or_name()?;
+        let comparison = |condition: &Expr| {
+            let (column, values) = match condition {
+                Expr::IsNull(column) => (column, BTreeSet::from([Constant::Null])),
+                Expr::BinaryOp { left, op: BinaryOperator::Eq, right } => {
+                    (left, BTreeSet::from([Constant::of(right)?]))
+                }
+                Expr::InList { expr, list, negated: false } => {
+                    (expr, list.iter().map(Constant::of).collect::<Option<_>>()?)
+                }
+                _ => return None,
+            };
+            Some((column_of(column, table)?.to_lowercase(), values))
+        };
+        let stores = tree.assignments().iter().flat_map(|assignment| {
+            targets(assignment).iter().map(|column| (name(column).1.to_lowercase(), Constant::of(&assignment.value)))
+        });
+        Some(Self {
+            condition: tree.condition().map(ToString::to_string),
+            matches: tree.condition().into_iter().flat_map(conjuncts).filter_map(comparison).collect(),
+            stores: stores.collect(),
+        })
+    }
+
+    pub(crate) fn has_same_condition(&self, other: &Self) -> bool {
+        self.condition == other.condition
+    }
+
+    /// Whether a `later` statement takes no row that this one takes, neither as it was nor as this one leaves it.
+    pub(crate) fn is_apart_from(&self, later: &Self) -> bool {
+        later.matches.iter().any(|(column, wanted)| {
+            let is_unwanted = |value: &Constant| wanted.iter().all(|it| it.differs_from(value));
+            self.matches.get(column).is_some_and(|taken| taken.iter().all(is_unwanted))
+                && self.stores.get(column).is_none_or(|stored| stored.as_ref().is_some_and(is_unwanted))
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sql::ServerVersion;
+
+    fn selection(sql: &str) -> Selection {
+        Selection::of(sql, Dialect::new(ServerVersion::new(10, 11, 19))).unwrap()
+    }
+
+    #[test]
+    fn two_updates_are_apart_if_no_row_can_get_both() {
+        let first = selection("UPDATE t SET s = 'open' WHERE s IN ('new', 'draft') AND n = 1");
+        for (condition, expected) in [
+            ("s = 'done'", true),
+            ("s IS NULL", true),
+            ("t.n = 2 AND s = 'open'", true),
+            ("s = 'OPEN'", false),
+            ("s = 'draft'", false),
+            ("s = 'done' OR n = 2", false),
+            ("s = 2", false),
+            ("n = '01'", false),
+            ("other = 2", false),
+        ] {
+            assert_eq!(
+                first.is_apart_from(&selection(&format!("UPDATE t SET s = 1 WHERE {condition}"))),
+                expected,
+                "{condition}"
+            );
+        }
+    }
+
+    #[test]
+    fn conditions_are_the_same_whatever_their_layout() {
+        let copied = selection("INSERT INTO u SELECT * FROM t WHERE day<'2020' /* old */ and n");
+        assert!(copied.has_same_condition(&selection("DELETE FROM t WHERE day < '2020'\nAND n")));
+        assert!(!copied.has_same_condition(&selection("DELETE FROM t WHERE day < '2020'")));
+    }
+}

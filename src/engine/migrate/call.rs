@@ -1,0 +1,96 @@
+//! A CALL or a block runs as it is, in the tool's session. Its statements are planned only to find what must be asked first.
+
+use super::Migration;
+use super::question::{Question, statement_id};
+use super::refusal::{self, ClientError};
+use super::tool_session::{ToolSession, broken_session_failure};
+use super::without_run;
+use crate::ddl::ast::Kind;
+use crate::endpoint::{Change, Endpoint, Reply};
+use crate::engine::Signals;
+use crate::engine::runtime::reporter::Listener;
+use crate::plan::{COPIED_MEANWHILE, DATA_LOSS, Method, Plan, PlannedStatement, WRITE_STALL};
+use crate::report::run::one_line;
+
+impl Migration<'_> {
+    /// Refuses a CALL or a block that must not run, or asks about it. The client's transaction stays open.
+    pub(super) async fn inspect_call(
+        &mut self,
+        change: &Change,
+        endpoint: &Endpoint,
+        sink: &mut dyn Listener,
+        signals: &mut Signals,
+    ) -> Result<(), ClientError> {
+        let Ok(session) = ToolSession::read(&mut *change.backend.lock().await, "DO 0").await? else { return Ok(()) };
+        self.plan_and_ask(change, &session, endpoint, sink, signals).await.map(drop)
+    }
+
+    /// Runs a CALL. If it only changes rows, and not too many, it is retried on conflicts with clients.
+    pub(super) async fn call(
+        &mut self,
+        (change, session): (&Change, &ToolSession),
+        endpoint: &Endpoint,
+        sink: &mut dyn Listener,
+        signals: &mut Signals,
+    ) -> Result<Reply, ClientError> {
+        let plan = self.plan_and_ask(change, session, endpoint, sink, signals).await?;
+        let may_repeat = plan.as_ref().and_then(|plan| plan.statements.last()).is_some_and(|call| {
+            call.effect.kind == Kind::Call
+                && call.rows().is_some_and(|rows| {
+                    !rows.commits_itself() && rows.routine.as_ref().is_some_and(|routine| routine.sets.is_empty())
+                })
+        });
+        let mut backend = change.backend.lock().await;
+        let reply =
+            if may_repeat { backend.until_committed(&change.sql).await } else { backend.ask(&change.sql).await };
+        Ok(reply.map_err(broken_session_failure)?)
+    }
+
+    /// `None` if it cannot be planned. The server has a better error for that.
+    async fn plan_and_ask(
+        &mut self,
+        change: &Change,
+        session: &ToolSession,
+        endpoint: &Endpoint,
+        sink: &mut dyn Listener,
+        signals: &mut Signals,
+    ) -> Result<Option<Plan>, ClientError> {
+        let (sql, id) = (&change.sql, statement_id(session.default_database(), &change.sql, change.dialect));
+        let Ok(planned) = self.plan(endpoint, session, sql, &id).await else { return Ok(None) };
+        session.refuse_settings_of_one_node(&planned.plan)?;
+        without_run::refuse_hanging_ddl(self.connector, self.settings, endpoint, &planned.plan).await?;
+        let mut question = Question::about(&id, sql);
+        let shown = planned.plan.shown();
+        for (code, text) in shown.statements.iter().flat_map(unprotected) {
+            if !self.terms.accepts(code, &id) {
+                question.add(code, text);
+            }
+        }
+        if !question.conditions.is_empty() && !self.is_accepted(&question, sink, signals).await {
+            let retry = self.terms.next([&question], &endpoint.seen());
+            let mut error = refusal::unanswered_error(&question, retry, sql, session.database.as_deref());
+            let hint = "A procedure or a block runs as it is. `schema apply` runs its statements one by one, and protects them.";
+            error.failure.hints.push(hint.to_owned());
+            return Err(error);
+        }
+        self.terms.accepted.extend(question.answers());
+        Ok(Some(planned.plan))
+    }
+}
+
+/// What `apply` would ask about a statement of a procedure, or would prevent: each code, and why.
+fn unprotected(statement: &PlannedStatement) -> Vec<(&'static str, String)> {
+    let sql = one_line(&statement.source.sql);
+    let mut found = Vec::from_iter(statement.destroys.iter().map(|loss| (DATA_LOSS, loss.to_string())));
+    if statement.watches.iter().any(|watch| !watch.destroys_nothing) {
+        found.push((COPIED_MEANWHILE, format!("What clients write before `{sql}` can be lost with it.")));
+    }
+    let stalls = statement.decided_by.iter().any(|code| code.starts_with("stall-"));
+    if stalls || matches!(statement.method(), Method::Rsu | Method::ShadowTable) {
+        found.push((WRITE_STALL, format!("`{sql}` stops all writes for longer than max_stall.")));
+    }
+    if statement.decided_by.iter().any(|code| code == "not-followed") {
+        found.push((DATA_LOSS, format!("It is unknown what it runs, so it may destroy data. {}", statement.why())));
+    }
+    found
+}

@@ -1,0 +1,78 @@
+//! The gaps that a tool's statement opens. `apply` sees where such a gap ends, and puts a fence around it. `migrate` cannot see
+//! ahead, so it asks before the gap opens, if clients use the table.
+
+use super::backfill::RowHistory;
+use super::facts::TableName;
+use super::shadow_table::{joins_alike, parent_of};
+use super::{Analysis, COPIED_MEANWHILE, FOREIGN_KEY_GAP, UNIQUE_KEY_GAP};
+use crate::ddl::model::{ColumnId, Table};
+use crate::usage::lower;
+
+pub(crate) struct Gap {
+    /// The `--accept` code.
+    pub(crate) code: &'static str,
+    /// The tables whose writes it concerns.
+    pub(crate) tables: Vec<TableName>,
+    pub(crate) text: String,
+}
+
+impl Gap {
+    pub(crate) fn of_dropped_trigger(trigger: &str, table: TableName) -> Self {
+        let text = format!(
+            "Clients use {table}. If the tool creates the trigger `{trigger}` again, their writes miss it until then. CREATE OR \
+             REPLACE TRIGGER has no such gap."
+        );
+        Self { code: COPIED_MEANWHILE, tables: vec![table], text }
+    }
+
+    /// The gaps of the last statement of `history`, which is a schema change.
+    pub(super) fn opened_by(analysis: &Analysis, history: &RowHistory) -> Vec<Self> {
+        let taken_name = |(table, column): (TableName, Option<&str>)| {
+            let what = column.map_or_else(|| table.to_string(), |column| format!("`{column}` of {table}"));
+            let text = format!(
+                "Clients know the name {what}, and find it empty until the tool has filled it. What they write until then can \
+                 be wrong or lost. Fill it under a new name, and rename it afterwards."
+            );
+            Self { code: COPIED_MEANWHILE, tables: vec![table], text }
+        };
+        let mut gaps = Vec::from_iter(history.old_names_taken_by(analysis.index).into_iter().map(taken_name));
+        if let (Some(before), Some(after), Some(name)) =
+            (&analysis.before, &analysis.after, analysis.effect.tables.first())
+            && history.may_clients_write(&lower(name), None)
+        {
+            gaps.extend(Self::of_dropped_keys(name, before, after));
+        }
+        gaps
+    }
+
+    /// A key that goes with one of its columns cannot come back.
+    fn of_dropped_keys(name: &TableName, before: &Table, after: &Table) -> Vec<Self> {
+        let has_columns = |columns: &[ColumnId]| columns.iter().all(|id| after.column_by_id(*id).is_some());
+        let mut gaps = Vec::new();
+        for key in before.foreign_keys.iter().filter(|key| has_columns(&key.columns)) {
+            if !after.foreign_keys.iter().any(|other| joins_alike(name, key, other)) {
+                let text = format!(
+                    "Clients use {name} or its parent. If the tool adds the foreign key `{}` again, they can write orphans until \
+                     then, and their deletes do not cascade.",
+                    key.name
+                );
+                gaps.push(Self { code: FOREIGN_KEY_GAP, tables: vec![name.clone(), parent_of(name, key)], text });
+            }
+        }
+        let gets_unique_key = after.keys.iter().any(|key| key.kind.is_unique() && !before.keys.contains(key));
+        for key in
+            before.keys.iter().filter(|key| key.kind.is_unique() && !gets_unique_key && !after.keys.contains(key))
+        {
+            let columns = Vec::from_iter(key.parts.iter().map(|part| part.column));
+            if has_columns(&columns) && after.unique_keys_within(&columns).next().is_none() {
+                let text = format!(
+                    "Clients use {name}. If the tool adds the unique index `{}` again, they can write duplicates until then. To \
+                     have no gap, drop and add it in one statement.",
+                    key.name
+                );
+                gaps.push(Self { code: UNIQUE_KEY_GAP, tables: vec![name.clone()], text });
+            }
+        }
+        gaps
+    }
+}

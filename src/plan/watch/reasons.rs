@@ -1,0 +1,136 @@
+//! What the plan says of a watch: which writes it rejects, how to do without it, and what is lost where it is not possible.
+
+use super::questions::IfWritten;
+use super::wanted::{Purpose, WantedWatch, Writes};
+use super::write_watch::{COPIED_MEANWHILE, LOCK_RELEASED, is_stretched};
+use crate::ddl::Reason;
+use crate::plan::{FOREIGN_KEY_GAP, PlannedStatement, Situation, UNIQUE_KEY_GAP, Watch};
+use crate::reason_code::ReasonCode;
+
+impl WantedWatch {
+    /// Says what a client's write suffers without the triggers, and has the last statement ask. `why` rules the triggers out.
+    pub(super) fn without_triggers(&self, why: &str, within: &mut [PlannedStatement], situation: &Situation<'_>) {
+        let Self { table, from, .. } = self;
+        let (code, harm) = match &self.purpose {
+            // The rows are checked before NOT NULL is sent.
+            Purpose::NotNull { .. } => return,
+            Purpose::Lock => {
+                (LOCK_RELEASED, format!("The migration locks {table}, and the run cannot keep writers out of it."))
+            }
+            Purpose::KeyGap { key, is_foreign: true } => (
+                FOREIGN_KEY_GAP,
+                format!(
+                    "The foreign key `{key}` would be off from statement {from} on. Clients could write orphans meanwhile, and \
+                     deletes would not cascade."
+                ),
+            ),
+            Purpose::KeyGap { key, .. } => (
+                UNIQUE_KEY_GAP,
+                format!(
+                    "The unique index `{key}` would be off from statement {from} on. Clients could write duplicates."
+                ),
+            ),
+            _ => {
+                let (writes, harm) = self.rejected_writes();
+                (COPIED_MEANWHILE, format!("From statement {from} on, nothing keeps out {writes}. {harm}"))
+            }
+        };
+        // A quiet table may not stay so while a source is lost for good, or a promise of the migration's own is broken.
+        let is_long = within.iter().any(is_stretched) && matches!(self.purpose, Purpose::Source { for_good: true, .. });
+        let always = is_long || code == LOCK_RELEASED || code == FOREIGN_KEY_GAP;
+        let Some(statement) = within.last_mut().filter(|_| !situation.accepts(code)) else { return };
+        let question = Reason::new(code, format!("{harm} {why} Stop the writers, or take the risk: --accept {code}."));
+        match always {
+            true => statement.ask(question),
+            false => statement.if_written.push(IfWritten::Harm { table: table.clone(), question }),
+        }
+    }
+
+    /// The questions that the triggers of `watch` raise if clients write to its table.
+    pub(super) fn questions_on(&self, watch: &Watch, situation: &Situation<'_>) -> Vec<IfWritten> {
+        let Self { table, from, .. } = self;
+        let advice = match &self.purpose {
+            // The migration has asked for that itself.
+            Purpose::Lock => return Vec::new(),
+            Purpose::Target { is_table: true, .. } if !situation.accepts(COPIED_MEANWHILE) => {
+                let text = format!(
+                    "Clients see {table} before it is filled, and an UPDATE of a row that is not there yet changes nothing. Fill it \
+                     under a new name and rename it afterwards, or accept the loss: --accept {COPIED_MEANWHILE}."
+                );
+                return vec![IfWritten::Harm { table: table.clone(), question: Reason::new(COPIED_MEANWHILE, text) }];
+            }
+            Purpose::Target { .. } => "Fill it under a new name, and swap the names in one later statement.".to_owned(),
+            Purpose::Chunks => "Compute the values into a new column, and let that take the old one's name in one later ALTER TABLE. \
+                 Or copy the rows of one table into a new table of the same database, with an index on their primary key. To \
+                 archive rows, follow the INSERT .. SELECT with a DELETE that has the same WHERE."
+                .to_owned(),
+            Purpose::Reliance => format!("Do the work of statement {from} and of this one in one statement."),
+            Purpose::NewValues => "Add the column with the default NULL, and fill it in one UPDATE.".to_owned(),
+            Purpose::TriggerGap => "Keep the trigger until CREATE OR REPLACE TRIGGER replaces it.".to_owned(),
+            Purpose::KeyGap { .. } => "Drop and add the key in one statement.".to_owned(),
+            _ => "Let the application stop using the source first, and remove that in a later migration.".to_owned(),
+        };
+        Vec::from_iter(watch.rejects_ordinary_writes().then(|| IfWritten::LongFence { table: table.clone(), advice }))
+    }
+
+    pub(super) fn replay_reason(&self) -> Reason {
+        let Self { table, from, .. } = self;
+        let text = format!(
+            "Triggers record which rows of {table} clients write from statement {from} on. The backfill is replayed on \
+             these rows, and on no other. In the last moment such writes fail with error 1205 and must be retried."
+        );
+        Reason::new("backfill-replayed", text)
+    }
+
+    /// The writes that the fence rejects, and a sentence on what would happen to them otherwise.
+    fn rejected_writes(&self) -> (String, String) {
+        let table = &self.table;
+        let all = format!("writes to {table}");
+        let (writes, harm) = match &self.purpose {
+            Purpose::Source { what, .. } => {
+                let rows = if self.fenced.delete.is_some() { "inserts and deletes of rows" } else { "inserts" };
+                let columns = match self.replay {
+                    Some(_) => format!("the columns of {table} that the backfill uses"),
+                    None => "that table's primary key".to_owned(),
+                };
+                (
+                    format!("writes to {what}, {rows}, and changes of {columns},"),
+                    format!("They would be lost with {what}."),
+                )
+            }
+            Purpose::Target { what, .. } => (all.clone(), format!("{what} is not filled yet.")),
+            Purpose::Chunks => (all.clone(), "They would find some rows done, and others not.".to_owned()),
+            Purpose::Reliance => (all.clone(), "They would get only the later of the two changes.".to_owned()),
+            Purpose::NewValues => (
+                format!("writes that store a value in the new columns of {table}"),
+                "The fill would overwrite it.".to_owned(),
+            ),
+            Purpose::NotNull { column } => (
+                format!("writes that leave `{column}` of {table} NULL"),
+                "The backfill cannot be replayed on them.".to_owned(),
+            ),
+            Purpose::Key { .. } => {
+                (format!("changes of the primary key of {table}"), "The chunks would miss these rows.".to_owned())
+            }
+            Purpose::KeyGap { key, .. } => {
+                (format!("{all} that could break `{key}`"), "That key is off meanwhile.".to_owned())
+            }
+            Purpose::Cascade { into } => {
+                (format!("{all} that could cascade into {into}"), "They would pass its triggers.".to_owned())
+            }
+            Purpose::TriggerGap => (all.clone(), "They would miss a trigger.".to_owned()),
+            Purpose::Lock => (all.clone(), "The migration has locked the table.".to_owned()),
+        };
+        (if self.fenced == Writes::all() { all } else { writes }, harm)
+    }
+
+    pub(super) fn fence_reason(&self) -> Reason {
+        let (Self { from, until, .. }, (writes, why)) = (self, self.rejected_writes());
+        let span = if from == until {
+            format!("During statement {from}")
+        } else {
+            format!("From statement {from} to statement {until}")
+        };
+        Reason::new(ReasonCode::WritesFenced, format!("{span}, {writes} fail with error 1205 on every node. {why}"))
+    }
+}

@@ -1,0 +1,75 @@
+//! `migrate` cannot see ahead, so it asks before a statement opens a gap that it cannot guard.
+
+use galera_schema::sandbox::Error;
+use mysql_async::prelude::Queryable;
+
+use super::transactions::{Deploy, NEEDS_ANSWER, error_code};
+use crate::exact_rows::Writer;
+use crate::folders::{assert_says, value};
+use crate::shadow_table::loaded;
+use crate::support::{Test, shared};
+
+pub fn tests() -> Vec<Test> {
+    vec![
+        test!(Quick, a_gap_is_asked_about_only_beside_clients),
+        test!(Quick, a_call_is_asked_about_what_it_would_destroy),
+        test!(Full, a_delete_after_a_copy_loses_no_write),
+    ]
+}
+
+const TABLES: &str = "CREATE TABLE p (id INT PRIMARY KEY); INSERT INTO p VALUES (1);
+    CREATE TABLE t (id INT PRIMARY KEY, p INT, code INT, v INT, UNIQUE one (code), CONSTRAINT up FOREIGN KEY (p) REFERENCES p (id));
+    INSERT INTO t SELECT seq, 1, seq, 0 FROM seq_1_to_6000;
+    CREATE TRIGGER tidy BEFORE INSERT ON t FOR EACH ROW SET NEW.code = ABS(NEW.code)";
+
+async fn a_gap_is_asked_about_only_beside_clients() -> Result<(), Error> {
+    const GAPS: [(&str, &str); 4] = [
+        ("ALTER TABLE t DROP FOREIGN KEY up", "foreign-key-gap@"),
+        ("DROP INDEX one ON t", "unique-key-gap@"),
+        ("DROP TRIGGER tidy", "copied-meanwhile@"),
+        ("ALTER TABLE t CHANGE v was INT, ADD v INT", "copied-meanwhile@"),
+    ];
+    let sandbox = shared().await;
+    loaded(&sandbox, "gap_keys", TABLES).await;
+    let writer = Writer::start(&sandbox, "gap_keys", |id| format!("UPDATE t SET v = v + 1 WHERE id = {id}")).await;
+    for (sql, answer) in GAPS {
+        let deploy = Deploy::start(&sandbox, "gap_keys", &[]);
+        assert_eq!(error_code(deploy.session(&[]).await.query_drop(sql).await), Some(NEEDS_ANSWER), "{sql}");
+        assert_says(&deploy.exit(1), &[answer]);
+    }
+    writer.stop().await;
+    let deploy = Deploy::start(&sandbox, "gap_keys", &[]);
+    deploy.session(&GAPS.map(|(sql, _)| sql)).await;
+    deploy.exit(0).expect_code(0);
+    Ok(())
+}
+
+async fn a_call_is_asked_about_what_it_would_destroy() -> Result<(), Error> {
+    const STEP: &str =
+        "CREATE PROCEDURE step() BEGIN ALTER TABLE t ADD w INT; UPDATE t SET w = v; ALTER TABLE t DROP v; END";
+    const COLUMNS: &str = "SELECT GROUP_CONCAT(column_name ORDER BY ordinal_position) FROM information_schema.columns \
+                           WHERE table_schema = 'gap_call' AND table_name = 't'";
+    let sandbox = shared().await;
+    loaded(&sandbox, "gap_call", &format!("{TABLES}; {STEP}")).await;
+    let deploy = Deploy::start(&sandbox, "gap_call", &[]);
+    assert_eq!(error_code(deploy.session(&[]).await.query_drop("CALL step()").await), Some(NEEDS_ANSWER));
+    assert_says(&deploy.exit(1), &["data-loss@", "copied-meanwhile@"]);
+    assert_eq!(value(&sandbox, COLUMNS).await?, "id,p,code,v");
+    let deploy = Deploy::start(&sandbox, "gap_call", &["--accept", "data-loss,copied-meanwhile"]);
+    deploy.session(&["CALL step()"]).await;
+    deploy.exit(0).expect_code(0);
+    assert_eq!(value(&sandbox, COLUMNS).await?, "id,p,code,w");
+    Ok(())
+}
+
+async fn a_delete_after_a_copy_loses_no_write() -> Result<(), Error> {
+    let sandbox = shared().await;
+    loaded(&sandbox, "gap_archive", &format!("{TABLES}; CREATE TABLE old LIKE t")).await;
+    let deploy = Deploy::start(&sandbox, "gap_archive", &[]);
+    let mut tool = deploy.session(&["INSERT INTO old SELECT * FROM t WHERE id < 100"]).await;
+    sandbox.nodes()[1].execute_in("gap_archive", "UPDATE t SET v = 7 WHERE id = 1").await?;
+    assert_eq!(error_code(tool.query_drop("DELETE FROM t WHERE id < 100").await), Some(NEEDS_ANSWER));
+    assert_says(&deploy.exit(1), &["copied-meanwhile"]);
+    assert_eq!(value(&sandbox, "SELECT v FROM gap_archive.t WHERE id = 1").await?, "7");
+    Ok(())
+}
