@@ -1,6 +1,7 @@
 //! Which rows a statement on one table takes, as far as its text shows that: the same ones as another statement, or none of them.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::mem::discriminant;
 
 use sqlparser::ast::{BinaryOperator, Expr, Value};
 
@@ -23,6 +24,8 @@ pub(crate) struct Selection {
 enum Constant {
     Null,
     Integer(i64),
+    /// An integer in quotes.
+    Digits(i64),
     /// A word of ASCII letters, digits and underscores, in lower case.
     Word(String),
 }
@@ -38,14 +41,20 @@ impl Constant {
             Value::Null => Some(Self::Null),
             Value::Boolean(value) => Some(Self::Integer((*value).into())),
             Value::SingleQuotedString(text) if is_word(text) => Some(Self::Word(text.to_ascii_lowercase())),
-            Value::Number(text, _) | Value::SingleQuotedString(text) => text.parse().ok().map(Self::Integer),
+            Value::SingleQuotedString(text) => text.parse().ok().map(Self::Digits),
+            Value::Number(text, _) => text.parse().ok().map(Self::Integer),
             _ => None,
         }
     }
 
-    /// A word and a number can be equal: in an ENUM, or where the server reads the word as 0.
+    /// Whether a comparison with this constant fails on a column that has matched, or was given, the `other`. Constants of two
+    /// kinds can be equal: in an ENUM, or where the server reads a word as 0.
     fn differs_from(&self, other: &Self) -> bool {
-        self != other && !matches!((self, other), (Self::Integer(_), Self::Word(_)) | (Self::Word(_), Self::Integer(_)))
+        match (self, other) {
+            (Self::Digits(number), Self::Word(_)) => *number != 0,
+            _ if *self == Self::Null || *other == Self::Null => self != other,
+            _ => self != other && discriminant(self) == discriminant(other),
+        }
     }
 }
 
@@ -112,6 +121,8 @@ mod tests {
             ("s = 'draft'", false),
             ("s = 'done' OR n = 2", false),
             ("s = 2", false),
+            ("s = '2'", true),
+            ("s = '0'", false),
             ("n = '01'", false),
             ("other = 2", false),
         ] {

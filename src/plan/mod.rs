@@ -119,14 +119,14 @@ pub(crate) use shadow_table::{FITS_VARIABLE, idle_without_shadow};
 pub use situation::Situation;
 pub(crate) use steps::{CopyStage, CopyStep, NewIndexes, PassStep};
 pub use types::{
-    Basis, Cascade, Deletion, Dependent, Destroyed, Earlier, EarlierFill, Estimate, FencedSource, Idempotence, Keeps,
-    LeftTable, OldText, Override, Pass, Plan, PlannedStatement, Replay, ReplayedColumn, ReplayedUpdate, ScratchResult,
-    ServerChoice, SessionStep, Split, SplitStatement, StatementEffect, StatementSource, Watch, Writer,
+    Basis, Cascade, Deletion, Dependent, Destroyed, Earlier, EarlierFill, Estimate, FencedSource, Idempotence,
+    IfWritten, Keeps, LeftTable, OldText, Override, Pass, Plan, PlannedStatement, Replay, ReplayedColumn,
+    ReplayedUpdate, ScratchResult, ServerChoice, SessionStep, Split, SplitStatement, StatementEffect, StatementSource,
+    Watch, Writer,
 };
 pub use watch::WantedWatch;
 pub use watch::late::LateWatch;
 pub(crate) use watch::late_planning::{WITHOUT_FOREIGN_KEY_CHECKS, defer_null_checks, drop_accepted_orphan_checks};
-pub use watch::questions::IfWritten;
 pub(crate) use watch::{
     COPIED_MEANWHILE, KEEP_CLIENT_VALUES, LOCK_RELEASED, RECOMPUTE_VALUES, RecordTable, SourceCheck,
     WRITTEN_KEYS_TABLE, WatchRecord, reject, reject_only_handlers,

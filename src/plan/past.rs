@@ -36,6 +36,9 @@ pub(crate) struct Sent {
     pub(crate) may_replay: bool,
     /// The statement has committed. A query is done once the tool has written something after it.
     pub(crate) is_done: bool,
+    /// The tool has inserted rows after this query, and so may have copied what it has read.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) may_be_copied: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -252,7 +255,7 @@ impl Past<'_> {
             // tool keeps its own records, as in its version table.
             let is_written =
                 |column: &SourceColumn| (1..=self.statements.len()).any(|at| history.is_written_by(at, column));
-            let was_copied = || has("DELETE") && history.has_insert_after(*number);
+            let was_copied = || reader.may_be_copied && has("DELETE");
             let removes_table =
                 (empties_table || was_copied()) && !before.iter().filter(|it| it.is_in(removed)).any(is_written);
             let is_tools_own =
@@ -335,6 +338,7 @@ mod tests {
             database: Some("d".to_owned()),
             may_replay: !sql.contains('?'),
             is_done: true,
+            may_be_copied: script.contains("INSERT"),
             ..Sent::default()
         };
         let all = Vec::from_iter(script.split("; ").map(sent));

@@ -38,7 +38,7 @@ pub(super) async fn sent_statement(statement: Announced) -> Sent {
         database,
         may_replay: settings.is_some(),
         settings: settings.unwrap_or_default(),
-        is_done: false,
+        ..Sent::default()
     }
 }
 

@@ -93,7 +93,7 @@ mod tests {
                     found.push(letter.into());
                 }
                 Some(None) => found.push('-'),
-                None if statement.method() == Method::Refuse => found.push('!'),
+                None if statement.method() == Method::Refuse && statement.open.is_empty() => found.push('!'),
                 None => {}
             }
         }

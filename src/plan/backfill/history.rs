@@ -9,7 +9,6 @@ use std::sync::Arc;
 use super::definition_fills::fill_by_definition;
 use super::footprint::{RowFootprint, StoredPrograms};
 use super::implied::{Assignments, implied_changes};
-use super::online::OnlineShape;
 use super::removals::{Removed, Renames, removed_by};
 use super::targets::Unfilled;
 use super::transactions::tables;
@@ -57,6 +56,15 @@ pub struct NewNames {
     tables: BTreeSet<TableName>,
     columns: Added,
     unfilled: Unfilled,
+}
+
+/// Why the chunks of a row change need no fence. `online.rs` has the list.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum OnlineShape {
+    NewColumns,
+    Idempotent,
+    ReplayedCopy,
+    Archiving,
 }
 
 /// What a row change needs so that no write of a client is lost.
@@ -560,7 +568,7 @@ mod tests {
                             CONSTRAINT of_a FOREIGN KEY (a) REFERENCES a (of) ON DELETE CASCADE ON UPDATE CASCADE); \
                           CREATE TABLE grandchild (n INT PRIMARY KEY, FOREIGN KEY (n) REFERENCES child (id) ON DELETE CASCADE);";
 
-    /// Each watch as `replay t 2-3 (1 UPDATE)` or `fence t 2-3`. The first statement adds two columns.
+    /// Each watch that a small table would get too, as `replay t 2-3 x1` or `fence t 2-3`. The first statement adds two columns.
     fn watched(sql: &str) -> String {
         let profile = ServerProfile::of("10.11.19".parse().unwrap());
         let mut catalog = Catalog::from_dump(TABLES, profile.settings.clone());
@@ -572,7 +580,13 @@ mod tests {
             }
             None => format!("fence {} {}-{}", watch.table.table, watch.from, watch.until),
         };
-        analyses.into_iter().flat_map(|analysis| analysis.backfill.watches).map(shown).collect::<Vec<_>>().join(", ")
+        let is_of_chunks = |watch: &WantedWatch| match watch.purpose {
+            Purpose::Cascade { .. } => watch.from == watch.until,
+            Purpose::Chunks | Purpose::NewValues | Purpose::Reliance => true,
+            _ => false,
+        };
+        let watches = analyses.into_iter().flat_map(|analysis| analysis.backfill.watches);
+        watches.filter(|watch| !is_of_chunks(watch)).map(shown).collect::<Vec<_>>().join(", ")
     }
 
     #[test]
@@ -642,13 +656,8 @@ mod tests {
             (STAMP, "UPDATE t SET new = CONCAT(old, n), n = n; UPDATE t SET slug = new", "fence t 3-5"),
             (STAMP, "UPDATE t SET new = CONCAT(old, n), n = n; UPDATE t SET name = 1", "replay t 3-4 x1, fence t 4-5"),
             (STAMP, "UPDATE t SET slug = name; UPDATE t SET new = CONCAT(old, n), n = n", "fence t 4-5"),
-            (
-                &TRIGGER.replace("NEW.n", "NEW.new"),
-                "UPDATE t SET new = old; DROP TRIGGER r",
-                "replay t 3-4 x2, fence t 4-5",
-            ),
-            (TRIGGER, "UPDATE t SET new = old", "replay t 3-4 x1"),
-            (TRIGGER, "UPDATE t SET new = CONCAT(old, n)", "fence t 3-4"),
+            (TRIGGER, "UPDATE t SET new = old; DROP TRIGGER r", "fence t 3-5"),
+            (TRIGGER, "UPDATE t SET new = old", "fence t 3-4"),
             (KEY, "UPDATE t SET new = CONCAT(old, n); DELETE FROM a", "replay t 3-4 x1, fence t 4-5"),
             (KEY, "UPDATE t SET new = CONCAT(old, n); UPDATE a SET id = -id", "replay t 3-4 x1, fence t 4-5"),
             (KEY, "UPDATE t SET new = CONCAT(old, n); UPDATE a SET town = ''", "replay t 3-5 x1"),

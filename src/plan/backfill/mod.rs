@@ -44,9 +44,9 @@ mod trigger_assignments;
 pub(super) mod trigger_gaps;
 
 pub use history::NewNames;
+pub(crate) use history::OnlineShape;
 pub(super) use history::{Protection, RowHistory};
 pub(super) use locks::fence_locked_tables;
 pub(crate) use locks::locked_tables;
-pub(crate) use online::OnlineShape;
 pub(crate) use source_columns::SourceColumn;
 pub(super) use transactions::{Transactions, group_into_transactions, needs, plan_chunks, tables, write_set_rows};

@@ -13,7 +13,7 @@
 use std::collections::BTreeSet;
 
 use super::cascading_parents::{Held, cascading_writes};
-use super::history::RowHistory;
+use super::history::{OnlineShape, RowHistory};
 use crate::ddl::model::{Column, Table};
 use crate::dml::{Chunks, Verb, depends_on_set_columns, is_idempotent};
 use crate::plan::Analysis;
@@ -23,15 +23,6 @@ use crate::plan::watch::source_check::plan_checked_replay;
 use crate::plan::watch::wanted::{Purpose, WantedWatch, Writes};
 use crate::sql::quote_name;
 use crate::usage::lower;
-
-/// Why the chunks of a row change need no fence.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum OnlineShape {
-    NewColumns,
-    Idempotent,
-    ReplayedCopy,
-    Archiving,
-}
 
 impl RowHistory {
     /// The shape of the last row change, which can run in these `chunks` on its `table`, and the watches that it needs in chunks.

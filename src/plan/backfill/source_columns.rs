@@ -100,12 +100,6 @@ impl RowHistory {
         self.change(statement).into_iter().flat_map(used).map(|table| self.as_written(&table)).collect()
     }
 
-    /// Whether rows were inserted anywhere after this statement.
-    pub(in crate::plan) fn has_insert_after(&self, statement: usize) -> bool {
-        let is_insert = |it: &RowChange| it.verb.is_some_and(Verb::inserts) && !it.tables.is_empty();
-        self.changes.iter().any(|change| change.statement > statement && is_insert(change))
-    }
-
     /// The empty tables and columns to which statement `index` has given a name that clients know.
     pub(in crate::plan) fn old_names_taken_by(&self, index: usize) -> Vec<(TableName, Option<&str>)> {
         let known = self.unfilled.made_by(index).filter(|(table, column)| self.may_clients_write(table, *column));

@@ -169,17 +169,14 @@ fn an_index_waits_for_the_backfill_unless_something_needs_it() {
 }
 
 #[test]
-fn a_temporary_table_becomes_a_real_one_unless_it_hides_another() {
-    for (definition, method) in [
-        ("n (id INT PRIMARY KEY)", Method::Toi),
-        ("t (id INT PRIMARY KEY)", Method::Refuse),
-        ("n (id INT PRIMARY KEY) PARTITION BY HASH (id)", Method::Refuse),
+fn a_temporary_table_may_become_a_real_one_unless_it_hides_another() {
+    for (definition, may_be_accepted) in [
+        ("n (id INT PRIMARY KEY)", true),
+        ("t (id INT PRIMARY KEY)", false),
+        ("n (id INT PRIMARY KEY) PARTITION BY HASH (id)", false),
     ] {
-        assert_eq!(
-            plan(&format!("CREATE TEMPORARY TABLE {definition}")).statements[0].method(),
-            method,
-            "{definition}"
-        );
+        let create = &plan(&format!("CREATE TEMPORARY TABLE {definition}")).statements[0];
+        assert_eq!((create.method(), !create.open.is_empty()), (Method::Refuse, may_be_accepted), "{definition}");
     }
 }
 

@@ -16,7 +16,7 @@ pub use statement::{
     Estimate, Idempotence, LeftTable, PlannedStatement, ScratchResult, ServerChoice, SessionStep, Split,
     SplitStatement, StatementEffect, StatementSource,
 };
-pub use watch::{Earlier, EarlierFill, FencedSource, Replay, ReplayedColumn, ReplayedUpdate, Watch};
+pub use watch::{Earlier, EarlierFill, FencedSource, IfWritten, Replay, ReplayedColumn, ReplayedUpdate, Watch};
 
 use super::files::planned::PlannedFiles;
 use super::{Method, Policy, Rates};

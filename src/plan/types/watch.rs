@@ -1,5 +1,6 @@
 //! The triggers that a plan puts on a table between two statements, and what it replays or compares at their end.
 
+use crate::ddl::Reason;
 use crate::dml::Chunks;
 use crate::plan::GuardObject;
 use crate::plan::facts::TableName;
@@ -113,4 +114,13 @@ pub struct ReplayedUpdate {
     pub sql: String,
     /// The primary key, and the position in `sql` at which a condition on it is inserted.
     pub parts: Chunks,
+}
+
+/// A question that a statement raises if clients write to a table.
+#[derive(Clone, Debug, PartialEq)]
+pub enum IfWritten {
+    /// Such writes would be lost, or be wrong.
+    Harm { table: TableName, question: Reason },
+    /// A fence rejects them, perhaps for longer than `max_stall`. The `advice` is a way to the same end without one.
+    LongFence { table: TableName, advice: String },
 }

@@ -1,9 +1,21 @@
 //! One fence serves a table for its whole span. Each further one would cost three triggers on every node, while writes fail.
 
-use super::wanted::{Purpose, Writes};
-use super::write_watch::Granted;
+use super::wanted::{Purpose, WantedWatch, Writes};
 use crate::ddl::ast::Kind;
 use crate::plan::PlannedStatement;
+use crate::sql::Dialect;
+
+/// A watch that gets its triggers.
+pub(super) struct Granted {
+    pub(super) wanted: WantedWatch,
+    /// Tells its name from those of the plan's other watches.
+    pub(super) number: usize,
+    pub(super) dialect: Dialect,
+    /// Writes are fenced throughout, and replayed only if they come while the run is stopped.
+    pub(super) is_fenced: bool,
+    /// The statements before its end that remove a source too.
+    pub(super) removals: Vec<usize>,
+}
 
 /// Joins the fences on one table whose spans overlap or follow each other.
 pub(super) fn merge_fences(mut granted: Vec<Granted>, planned: &[PlannedStatement]) -> Vec<Granted> {

@@ -4,20 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::ddl::{Condition, Reason};
 use crate::plan::facts::TableName;
-use crate::plan::{Execution, Plan, PlannedStatement, WRITES_REJECTED, Watch};
+use crate::plan::{Execution, IfWritten, Plan, PlannedStatement, WRITES_REJECTED, Watch};
 use crate::text::seconds;
 
 /// What it takes to create one trigger on one node, with the checks around it (measured on 10.11.19, on loopback).
 const TRIGGER_SECONDS: f64 = 0.01;
-
-/// A question that a statement raises if clients write to a table.
-#[derive(Clone, Debug, PartialEq)]
-pub enum IfWritten {
-    /// Such writes would be lost, or be wrong.
-    Harm { table: TableName, question: Reason },
-    /// A fence rejects them, perhaps for longer than `max_stall`. The `advice` is a way to the same end without one.
-    LongFence { table: TableName, advice: String },
-}
 
 impl Watch {
     /// Whether the watch rejects what an application commonly sends, and not only for a moment.

@@ -1,10 +1,9 @@
 //! What the plan says of a watch: which writes it rejects, how to do without it, and what is lost where it is not possible.
 
-use super::questions::IfWritten;
 use super::wanted::{Purpose, WantedWatch, Writes};
 use super::write_watch::{COPIED_MEANWHILE, LOCK_RELEASED, is_stretched};
 use crate::ddl::Reason;
-use crate::plan::{FOREIGN_KEY_GAP, PlannedStatement, Situation, UNIQUE_KEY_GAP, Watch};
+use crate::plan::{FOREIGN_KEY_GAP, IfWritten, PlannedStatement, Situation, UNIQUE_KEY_GAP, Watch};
 use crate::reason_code::ReasonCode;
 
 impl WantedWatch {

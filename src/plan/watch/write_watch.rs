@@ -6,7 +6,7 @@
 
 use sha2::{Digest, Sha256};
 
-use super::merge::merge_fences;
+use super::merge::{Granted, merge_fences};
 use super::source_check::MOST_FENCED_ROWS;
 use super::triggers::{RecordTable, WatchTriggers, triggers_on_copies};
 use super::wanted::{Purpose, Remover, Replayed, WantedWatch, Writes};
@@ -16,7 +16,6 @@ use crate::plan::{
     Analysis, Execution, FencedSource, KeyFence, Method, PlannedStatement, Situation, Strategy, TriggerKind, Watch,
 };
 use crate::reason_code::ReasonCode;
-use crate::sql::Dialect;
 use crate::text::thousands;
 
 /// The `--accept` code for losing what clients write while no trigger protects it.
@@ -34,18 +33,6 @@ impl Watch {
     pub(crate) fn standby(table: TableName) -> Self {
         WantedWatch { purpose: Purpose::Chunks, ..WantedWatch::of_lock(table, 0, 0) }.watch(usize::MAX - 1, None, None)
     }
-}
-
-/// A watch that gets its triggers.
-pub(super) struct Granted {
-    pub(super) wanted: WantedWatch,
-    /// Tells its name from those of the plan's other watches.
-    number: usize,
-    dialect: Dialect,
-    /// Writes are fenced throughout, and replayed only if they come while the run is stopped.
-    pub(super) is_fenced: bool,
-    /// The statements before its end that remove a source too.
-    pub(super) removals: Vec<usize>,
 }
 
 /// Attaches the requested watches to the planned statements, and asks where no triggers are possible.

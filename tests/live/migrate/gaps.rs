@@ -66,7 +66,8 @@ async fn a_delete_after_a_copy_loses_no_write() -> Result<(), Error> {
     let sandbox = shared().await;
     loaded(&sandbox, "gap_archive", &format!("{TABLES}; CREATE TABLE old LIKE t")).await;
     let deploy = Deploy::start(&sandbox, "gap_archive", &[]);
-    let mut tool = deploy.session(&["INSERT INTO old SELECT * FROM t WHERE id < 100"]).await;
+    let mut tool =
+        deploy.session(&["SELECT id, v FROM t WHERE id < 100", "INSERT INTO old (id, v) VALUES (1, 0)"]).await;
     sandbox.nodes()[1].execute_in("gap_archive", "UPDATE t SET v = 7 WHERE id = 1").await?;
     assert_eq!(error_code(tool.query_drop("DELETE FROM t WHERE id < 100").await), Some(NEEDS_ANSWER));
     assert_says(&deploy.exit(1), &["copied-meanwhile"]);

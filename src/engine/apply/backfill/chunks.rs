@@ -12,6 +12,7 @@ use super::clients_values::{Extent, fill_partly_written_rows};
 use super::marks::{Mark, Marks};
 use super::objections::triggers;
 use super::ranges::{Key, keys_in, last_key};
+use super::recorder::Recorder;
 use super::scope::Scope;
 use super::throttle::Throttle;
 use super::walk::KeyWalk;
@@ -23,7 +24,7 @@ use crate::cluster::{ClusterError, Outcome, Rows, Session};
 use crate::dml::{Chunks, Head, Verb};
 use crate::engine::apply::context::Context;
 use crate::engine::apply::context::migration_session::MigrationSession;
-use crate::engine::apply::replay::earlier_fill::Recorder;
+
 use crate::engine::apply::session::must_save_variables;
 use crate::event::Event;
 use crate::plan::{Plan, PlannedStatement};

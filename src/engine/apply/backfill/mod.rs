@@ -21,6 +21,7 @@
 //! lock is postponed up to three times before it is halved. A copy has one in flight under `--throttle`, and where it numbers the
 //! rows. So has a row change: its mark commits with each chunk.
 
+pub(super) mod cells;
 pub(crate) mod chunk_size;
 mod chunks;
 mod clients_values;
@@ -32,6 +33,7 @@ mod objections;
 mod postponed;
 pub(super) mod progress;
 pub(crate) mod ranges;
+pub(crate) mod recorder;
 mod retries;
 mod scan;
 mod scope;

@@ -6,11 +6,11 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use super::Replayer;
-use super::cells::Values;
 use super::records::{Row, ids};
 use super::verdict::{Change, Conflict, Verdict, describe};
 use crate::cluster::ClusterError;
 use crate::dml::without_assignments;
+use crate::engine::apply::backfill::cells::Values;
 use crate::engine::apply::backfill::ranges::{Key, keys};
 use crate::engine::apply::backfill::{Retries, commit, is_lock_conflict, is_too_large};
 use crate::engine::apply::context::Context;

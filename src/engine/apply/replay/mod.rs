@@ -5,8 +5,7 @@
 //! [`scratch_copy`], which locks nothing. Both hand them to a [`batch`], where one [`verdict`] decides whether a row may change.
 
 mod batch;
-mod cells;
-pub(crate) mod earlier_fill;
+mod earlier_fill;
 pub(crate) mod records;
 mod scratch_copy;
 pub(crate) mod verdict;
@@ -25,13 +24,13 @@ use super::context::Context;
 use super::context::migration_session::{MigrationSession, text_not_journaled_error};
 use crate::cluster::ClusterError;
 use crate::dml::Chunks;
+use crate::engine::apply::backfill::cells::Cells;
 use crate::engine::runtime::signals::Stop;
 use crate::engine::runtime::wait::Wait;
 use crate::engine::shadow_table::surroundings::definition;
 use crate::event::ScanKind;
 use crate::plan::{Replay, Watch};
 use crate::sql::quote_name;
-use cells::Cells;
 use earlier_fill::OfFill;
 use records::{Records, Row};
 use scratch_copy::ScratchCopy;

@@ -5,61 +5,17 @@
 //! and no trigger fires. A row that differs here is only a suspect, until a replay on the table itself changes it too.
 
 use crate::cluster::{ClusterError, Session};
-use crate::ddl::model::{Column, ColumnDefault, Table, Visibility, same_name};
+use crate::ddl::model::Table;
 use crate::dml::Chunks;
+use crate::engine::apply::backfill::cells::{decided_columns, named_columns};
 use crate::engine::apply::backfill::ranges::{Key, keys, keys_in};
 use crate::engine::apply::context::migration_session::MigrationSession;
 use crate::engine::apply::step::row_digest::row_digest;
 use crate::plan::{Replay, ReplayedUpdate};
-use crate::sql::{Dialect, TableName, quote_name, tokens};
+use crate::sql::{Dialect, TableName, quote_name};
 
 /// The column for the digests of the real rows, and the temporary table that has it where rows are inserted.
 const DIGESTS_BEFORE_NAME: &str = "galera_schema_before";
-
-/// The columns of `table` that are in the key of `parts`, or that the backfill's text names.
-pub(super) fn named_columns<'t>(
-    table: &'t Table,
-    replay: &Replay,
-    parts: &Chunks,
-    dialect: Dialect,
-) -> Vec<&'t Column> {
-    let mut names = Vec::from_iter(parts.key.iter().map(|column| column.name.clone()));
-    for sql in replay.updates.iter().map(|update| &update.sql) {
-        let all = tokens(sql, dialect).into_iter().filter(|token| token.is_name());
-        names.extend(all.map(|token| token.unquoted(sql, dialect).into_owned()));
-    }
-    // An INSERT may fill all visible columns without naming them.
-    let is_target = replay.copies.as_ref().is_some_and(|copies| copies.table == parts.table);
-    let is_implied = |column: &Column| is_target && column.visibility == Visibility::Visible;
-    let is_named = |column: &&Column| is_implied(column) || names.iter().any(|name| same_name(name, &column.name));
-    table.columns.iter().filter(is_named).collect()
-}
-
-/// Those of the [`named_columns`] whose values are not left to the server.
-pub(super) fn decided_columns<'t>(
-    table: &'t Table,
-    replay: &Replay,
-    target: &Chunks,
-    dialect: Dialect,
-) -> Vec<&'t Column> {
-    let is_left_to_server = |column: &Column| {
-        let is_changing =
-            column.on_update_now || matches!(column.default, ColumnDefault::Now | ColumnDefault::Expression { .. });
-        let is_listed = || replay.updates.iter().any(|update| names(&update.sql, dialect, column));
-        let is_stamped = match replay.copies {
-            Some(_) => is_changing && !is_listed(),
-            None => column.on_update_now,
-        };
-        column.auto_increment || column.generated.is_some() || is_stamped
-    };
-    named_columns(table, replay, target, dialect).into_iter().filter(|column| !is_left_to_server(column)).collect()
-}
-
-/// Whether an INSERT lists the column before its query.
-fn names(insert: &str, dialect: Dialect, column: &Column) -> bool {
-    let mut head = tokens(insert, dialect).into_iter().take_while(|token| !token.is_word(insert, "SELECT"));
-    head.any(|token| token.is_name() && same_name(&token.unquoted(insert, dialect), &column.name))
-}
 
 pub(super) struct ScratchCopy<'a> {
     replay: &'a Replay,

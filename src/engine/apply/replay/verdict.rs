@@ -8,11 +8,10 @@
 //! | no record says so, and writes have passed the triggers | replay | the user's answer to this stop |
 //! | no record says so, and no client can have | the user's answer to this stop | the user's answer to this stop |
 
-use super::cells::Values;
 use super::records::Row;
-use super::scratch_copy::named_columns;
 use crate::ddl::model::{Column, ForeignKey, Table, same_name};
 use crate::dml::{Verb, updated_columns};
+use crate::engine::apply::backfill::cells::{Values, named_columns};
 use crate::plan::{KEEP_CLIENT_VALUES, Plan, RECOMPUTE_VALUES, Replay, WatchRecord};
 use crate::report::one_line;
 
@@ -195,8 +194,8 @@ fn answer_in(accepted: &[String]) -> Option<Verdict> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::cells::Cell;
     use super::*;
+    use crate::engine::apply::backfill::cells::Cell;
 
     /// Each row is a list of digests, of which 0 is the default.
     fn values(rows: &[&[u64]]) -> Values {

@@ -411,6 +411,9 @@ impl<'a> Sources<'a> {
         // A tool that has read rows, and now stores some, may be copying them.
         if sent.kind == SentKind::Rows && !concerns.tables.is_empty() {
             self.note_writes(&[Write::default()]);
+            if crate::dml::change(&sent.sql, dialect).is_some_and(|it| it.verb.inserts()) {
+                self.ledger.update(|it| it.kind == SentKind::Query && !it.may_be_copied, |it| it.may_be_copied = true);
+            }
         }
         if concerns.tables.is_empty() || sent.kind == SentKind::Query && self.ledger.has_done(&sent.digest) {
             return;

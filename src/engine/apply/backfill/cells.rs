@@ -2,37 +2,36 @@
 
 use std::collections::BTreeMap;
 
-use super::scratch_copy::decided_columns;
+use super::ranges::Key;
 use crate::cluster::{ClusterError, Session};
-use crate::ddl::model::{BaseType, Column, ColumnDefault, Table, same_name};
+use crate::ddl::model::{BaseType, Column, ColumnDefault, Table, Visibility, same_name};
 use crate::dml::{Chunks, Verb, updated_columns};
-use crate::engine::apply::backfill::ranges::Key;
 use crate::engine::apply::step::row_digest::{row_digest, row_text};
 use crate::plan::Replay;
-use crate::sql::{Dialect, quote_name};
+use crate::sql::{Dialect, quote_name, tokens};
 
 /// How many characters of a value a message shows.
 const SHOWN_LENGTH: usize = 40;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Cell {
-    pub(super) digest: u64,
+pub(crate) struct Cell {
+    pub(crate) digest: u64,
     /// The column holds its initial value or a default, so overwriting it loses nothing.
-    pub(super) is_default: bool,
-    pub(super) shown: String,
+    pub(crate) is_default: bool,
+    pub(crate) shown: String,
 }
 
 /// What belongs to one key of the source: the new columns of its row, or the rows that are its copies.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Values {
-    pub(super) shown_key: String,
+pub(crate) struct Values {
+    pub(crate) shown_key: String,
     /// Sorted, so that copies can be compared one by one.
-    pub(super) rows: Vec<Vec<Cell>>,
+    pub(crate) rows: Vec<Vec<Cell>>,
 }
 
 impl Values {
     /// The values of several spellings of one key.
-    pub(super) fn merged(all: impl Iterator<Item = Self>) -> Self {
+    pub(crate) fn merged(all: impl Iterator<Item = Self>) -> Self {
         let mut merged =
             all.fold(Self::default(), |one, other| Self { rows: [one.rows, other.rows].concat(), ..other });
         merged.rows.sort();
@@ -40,13 +39,13 @@ impl Values {
     }
 
     /// Whether the backfill has a value for a column that holds a default.
-    pub(super) fn lacks_any_of(&self, computed: &Self) -> bool {
+    pub(crate) fn lacks_any_of(&self, computed: &Self) -> bool {
         let mut cells = self.rows.iter().flatten().zip(computed.rows.iter().flatten());
         cells.any(|(stored, computed)| stored.is_default && stored.digest != computed.digest)
     }
 }
 
-pub(super) struct Cells<'a> {
+pub(crate) struct Cells<'a> {
     replay: &'a Replay,
     target: &'a Chunks,
     key: Vec<Column>,
@@ -55,7 +54,7 @@ pub(super) struct Cells<'a> {
 
 impl<'a> Cells<'a> {
     /// `table` is the present definition of the `target`.
-    pub(super) fn of(table: &Table, replay: &'a Replay, target: &'a Chunks, dialect: Dialect) -> Self {
+    pub(crate) fn of(table: &Table, replay: &'a Replay, target: &'a Chunks, dialect: Dialect) -> Self {
         let assigned = replay.updates.iter().filter_map(|update| updated_columns(Verb::Update, &update.sql, dialect));
         let is_key = |column: &Column| target.key.iter().any(|part| same_name(&part.name, &column.name));
         let filled: Vec<String> = match (&replay.copies, replay.columns.as_slice()) {
@@ -72,7 +71,7 @@ impl<'a> Cells<'a> {
         Self { replay, target, key, columns }
     }
 
-    pub(super) fn names(&self) -> Vec<&str> {
+    pub(crate) fn names(&self) -> Vec<&str> {
         self.columns.iter().map(|column| column.name.as_str()).collect()
     }
 
@@ -95,7 +94,7 @@ impl<'a> Cells<'a> {
     }
 
     /// The condition that somebody has stored a value in a new column. `None` if no initial value is known.
-    pub(super) fn has_value_condition(&self) -> Option<String> {
+    pub(crate) fn has_value_condition(&self) -> Option<String> {
         let is_known = |column: &&Column| {
             self.replay.columns.iter().any(|it| same_name(&it.name, &column.name) && !it.defaults.is_empty())
         };
@@ -106,7 +105,7 @@ impl<'a> Cells<'a> {
     }
 
     /// The keys whose rows meet a condition, each with a fingerprint of the key and of its values.
-    pub(super) async fn fingerprints(
+    pub(crate) async fn fingerprints(
         &self,
         session: &mut Session,
         condition: &str,
@@ -126,7 +125,7 @@ impl<'a> Cells<'a> {
             .collect()
     }
 
-    pub(super) async fn read(
+    pub(crate) async fn read(
         &self,
         session: &mut Session,
         keys: &[Key],
@@ -169,4 +168,49 @@ fn shown_sql(column: &Column) -> String {
         _ => format!("QUOTE(LEFT(CAST({name} AS CHAR CHARACTER SET utf8mb4), {SHOWN_LENGTH}))"),
     };
     format!("IFNULL({text}, 'NULL')")
+}
+
+/// The columns of `table` that are in the key of `parts`, or that the backfill's text names.
+pub(crate) fn named_columns<'t>(
+    table: &'t Table,
+    replay: &Replay,
+    parts: &Chunks,
+    dialect: Dialect,
+) -> Vec<&'t Column> {
+    let mut names = Vec::from_iter(parts.key.iter().map(|column| column.name.clone()));
+    for sql in replay.updates.iter().map(|update| &update.sql) {
+        let all = tokens(sql, dialect).into_iter().filter(|token| token.is_name());
+        names.extend(all.map(|token| token.unquoted(sql, dialect).into_owned()));
+    }
+    // An INSERT may fill all visible columns without naming them.
+    let is_target = replay.copies.as_ref().is_some_and(|copies| copies.table == parts.table);
+    let is_implied = |column: &Column| is_target && column.visibility == Visibility::Visible;
+    let is_named = |column: &&Column| is_implied(column) || names.iter().any(|name| same_name(name, &column.name));
+    table.columns.iter().filter(is_named).collect()
+}
+
+/// Those of the [`named_columns`] whose values are not left to the server.
+pub(crate) fn decided_columns<'t>(
+    table: &'t Table,
+    replay: &Replay,
+    target: &Chunks,
+    dialect: Dialect,
+) -> Vec<&'t Column> {
+    let is_left_to_server = |column: &Column| {
+        let is_changing =
+            column.on_update_now || matches!(column.default, ColumnDefault::Now | ColumnDefault::Expression { .. });
+        let is_listed = || replay.updates.iter().any(|update| names(&update.sql, dialect, column));
+        let is_stamped = match replay.copies {
+            Some(_) => is_changing && !is_listed(),
+            None => column.on_update_now,
+        };
+        column.auto_increment || column.generated.is_some() || is_stamped
+    };
+    named_columns(table, replay, target, dialect).into_iter().filter(|column| !is_left_to_server(column)).collect()
+}
+
+/// Whether an INSERT lists the column before its query.
+fn names(insert: &str, dialect: Dialect, column: &Column) -> bool {
+    let mut head = tokens(insert, dialect).into_iter().take_while(|token| !token.is_word(insert, "SELECT"));
+    head.any(|token| token.is_name() && same_name(&token.unquoted(insert, dialect), &column.name))
 }
