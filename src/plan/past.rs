@@ -198,6 +198,7 @@ impl Past<'_> {
             routine: None,
         });
         let (analyses, history, catalog) = analyzer.so_far();
+        history.forbid_archiving();
         match (sent.kind, analyses.last()) {
             (SentKind::Query, Some(analysis)) => history.record_query(analysis, &sent.sql, catalog),
             (SentKind::Rows, Some(analysis)) if !may_replay => history.forbid_replay(analysis.index),

@@ -167,7 +167,8 @@ async fn a_migration_ends_as_with_a_plain_client() -> Result<(), String> {
         }
         let before = state(&sandbox, "written");
         client(&sandbox, "written_plain", sql).expect_code(0);
-        schema(&sandbox, &["apply", "--yes", "--database", "written", "-e", sql]).expect_code(0);
+        schema(&sandbox, &["apply", "--yes", "--accept", "temporary-table", "--database", "written", "-e", sql])
+            .expect_code(0);
         let after = state(&sandbox, "written");
         assert_eq!(after, state(&sandbox, "written_plain"), "{what}");
         assert_ne!(after, before, "{what}");

@@ -105,12 +105,13 @@ impl Call {
 
 async fn a_prepared_statement_is_watched() -> Outcome {
     let sandbox = shared().await;
-    let large = "INSERT INTO t SELECT seq, 0 FROM seq_3_to_60000; ANALYZE TABLE t";
+    let large = "DROP TRIGGER audited; INSERT INTO t SELECT seq, 0 FROM seq_3_to_60000; ANALYZE TABLE t;
+        CREATE TRIGGER tidy BEFORE INSERT ON t FOR EACH ROW SET NEW.id = ABS(NEW.id)";
     loaded(&sandbox, "cs_watch", &format!("{TABLES}; {large}")).await;
     let mut client = client(&sandbox.nodes()[1], "cs_watch").await;
     let bump = client.prep("UPDATE t SET n = n + 1 WHERE id = ?").await?;
     client.exec_drop(&bump, (1,)).await?;
-    let sql = "ALTER TABLE t ADD cents INT; UPDATE t SET cents = n * 100 WHERE n > 0; DROP TRIGGER audited; ALTER TABLE t DROP n";
+    let sql = "ALTER TABLE t ADD cents INT; UPDATE t SET cents = n * 100 WHERE n > 0; ALTER TABLE t DROP n";
     let config = quick_config(&sandbox);
     let mut run = Running::in_step(config.path(), &["apply", "--yes", "--database", "cs_watch", "-e", sql]);
     assert!(run.until("rows_started", 1));

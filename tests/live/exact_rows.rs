@@ -133,8 +133,8 @@ async fn a_long_fence_asks_only_beside_writers_and_tears_no_transfer() -> Outcom
     const TOTAL: &str = "SELECT SUM(v) FROM er_bank.t";
     let sandbox = shared().await;
     loaded(&sandbox, "er_bank", TABLES).await;
-    let quiet = run(&sandbox, "er_bank", &["apply", "--yes"], SCALE).expect_code(0);
-    assert_says(&quiet, &["Writes to er_bank.t fail for about", "Fences rejected writes for"]);
+    assert_says(&run(&sandbox, "er_bank", &["plan"], SCALE).expect_code(0), &["Writes to er_bank.t fail for about"]);
+    assert_says(&run(&sandbox, "er_bank", &["apply", "--yes"], SCALE).expect_code(0), &["Fences rejected writes for"]);
     let transfer = |id| format!("UPDATE t SET v = v + IF(id = {id}, 5, -5) WHERE id IN ({id}, {})", ROWS + 1 - id);
     let writer = Writer::start(&sandbox, "er_bank", transfer).await;
     let asked = run(&sandbox, "er_bank", &["apply", "--yes"], SCALE).expect_code(3);
@@ -184,7 +184,10 @@ async fn archiving_leaves_each_row_in_one_table() -> Outcome {
     let sandbox = shared().await;
     loaded(&sandbox, "er_archive", TABLES).await;
     let writer = Writer::start(&sandbox, "er_archive", |id| format!("UPDATE t SET v = v + 1 WHERE id = {id}")).await;
-    assert_says(&run(&sandbox, "er_archive", &["apply", "--yes"], ARCHIVE).expect_code(0), &["5,400 rows", "chunks"]);
+    assert_says(
+        &run(&sandbox, "er_archive", &["apply", "--yes"], ARCHIVE).expect_code(0),
+        &["5400 rows changed", "chunks"],
+    );
     let writes = writer.stop().await;
     assert_eq!(writes.rejected, 0);
     assert_eq!(value(&sandbox, LEDGER).await?, format!("{ROWS} {ROWS} {}", writes.changed_rows));

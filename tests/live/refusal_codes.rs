@@ -83,6 +83,8 @@ const CASES: &[(&str, Given, &str, Way)] = &[
         Write("CREATE TABLE n (id INT PRIMARY KEY); INSERT IGNORE INTO n SELECT a FROM t")),
     ("rows-differ-in-roll", Usual, "--method rsu -e ALTER TABLE watched MODIFY at TIMESTAMP NOT NULL", Plain),
     ("large-write-set", Usual, "-e UPDATE big SET id = id + 100000", Add("--accept large-write-set")),
+    ("no-rollback", Usual, "-e REPLACE INTO parent SELECT id FROM big", Add("--accept no-rollback")),
+    ("temporary-table", Usual, "-e CREATE TEMPORARY TABLE n (id INT PRIMARY KEY)", Add("--accept temporary-table")),
     ("copied-meanwhile", NoTriggers, "-e ALTER TABLE big ADD c INT; UPDATE big SET c = a; ALTER TABLE big DROP a",
         Add("--accept copied-meanwhile")),
     ("writes-rejected", Usual, "--method rsu -e ALTER TABLE big MODIFY s VARCHAR(9) CHARACTER SET utf8mb4",

@@ -119,12 +119,12 @@ async fn a_clients_value_is_kept_or_computed_again_as_the_user_says() -> Outcome
         UPDATE t SET total = 7, cents = NULL WHERE id = '5'; UPDATE t SET total = 6, cents = 600 WHERE id = '6';
         UPDATE t SET cents = 2 WHERE id = '7'; UPDATE t SET id = 'moved' WHERE id = '7';
         INSERT INTO t (id, total, cents) VALUES ('alike', 4, 400), ('new', 9, 5)";
-    for (answer, expected) in [(KEEP, "1,201,900,700,600,400,2,5"), (RECOMPUTE, "800,900,900,700,600,400,701,900")] {
+    for (answer, expected) in [(KEEP, "1,201,900,-,600,400,2,5"), (RECOMPUTE, "800,900,900,700,600,400,701,900")] {
         loaded(&sandbox, "sc_own", ORDERS).await;
         let run = held(quick_config(&sandbox).path(), "sc_own", &[], TO_CENTS);
         sandbox.nodes()[1].execute_in("sc_own", writes).await?;
         let row = "id = 0x32: stored is cents = 201; the backfill computes cents = 900";
-        stops(&sandbox, run, &["4 row(s) of sc_own.t", row, &KEEP.join(" "), &RECOMPUTE.join(" ")]);
+        stops(&sandbox, run, &["5 row(s) of sc_own.t", row, &KEEP.join(" "), &RECOMPUTE.join(" ")]);
         assert_eq!(value(&sandbox, "SELECT total FROM sc_own.t WHERE id = '2'").await?, "9.000");
         assert_eq!(resumed(&sandbox, &answer).0, 0);
         assert_eq!(cents(&sandbox, "sc_own", IDS).await, expected);

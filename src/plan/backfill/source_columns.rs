@@ -112,6 +112,11 @@ impl RowHistory {
         Some(chain.catch_up?.replay)
     }
 
+    /// Notes that the last row change has run by itself, so that no DELETE can share its chunks.
+    pub(in crate::plan) fn forbid_archiving(&mut self) {
+        self.changes.last_mut().into_iter().for_each(|change| change.selection = None);
+    }
+
     /// Rules out a replay of a row change, because the statement or what it has done is not known exactly.
     pub(in crate::plan) fn forbid_replay(&mut self, statement: usize) {
         for change in self.changes.iter_mut().filter(|change| change.statement == statement) {

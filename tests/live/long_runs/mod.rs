@@ -249,15 +249,19 @@ async fn a_row_change_is_paused_killed_and_resumed_detached() -> Result<(), Erro
     let sandbox = cluster().await;
     let config = &prepared(&sandbox, 30_000).await?;
     let first = &sandbox.nodes()[0];
-    // With a trigger the chunks are not tried first.
+    // With a trigger the chunks of a fill are not tried first. A fence would keep the run from pausing.
     first.execute("create trigger app.any before delete on app.t for each row do 0").await?;
     assert_equal(&sandbox, "app.t").await;
-    let changed =
-        async || first.value("set statement wsrep_sync_wait = 1 for select sum(a) from app.t").await.unwrap().unwrap();
-    let mut run = Run::start(config, &["apply", "--throttle", "1%", "-e", "update app.t set a = a + 1"]);
+    let changed = async || {
+        first.value("set statement wsrep_sync_wait = 1 for select count(b) from app.t").await.unwrap().unwrap()
+    };
+    let mut run = Run::start(
+        config,
+        &["apply", "--throttle", "1%", "-e", "alter table app.t add b int; update app.t set b = a + 1"],
+    );
     run.event("rows_started");
     says(config, &["pause"], 0, "A part of the rows may have changed");
-    run.waits("pause", "the next chunk of statement 1");
+    run.waits("pause", "the next chunk of statement 2");
     let before = changed().await;
     assert!((1..30_000).contains(&before.parse::<u32>().unwrap()), "{before}");
     says(config, &["status"], 0, "begun begun begun");
@@ -272,7 +276,7 @@ async fn a_row_change_is_paused_killed_and_resumed_detached() -> Result<(), Erro
     holder.disconnect().await.unwrap();
     schema_with(config, &["status", "--follow"]).expect_code(0);
     says(config, &["history", id.trim()], 0, " done ");
-    assert_eq!(first.value("select concat(min(a), max(a)) from app.t").await?.as_deref(), Some("11"));
+    assert_eq!(first.value("select concat(min(b), max(b), count(b)) from app.t").await?.as_deref(), Some("1130000"));
     // What is refused is refused on the terminal, with its exit code.
     says(config, &["apply", "--detach", "-e", "drop table app.t"], 3, "destroys data");
     Ok(())

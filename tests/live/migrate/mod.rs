@@ -454,22 +454,24 @@ async fn what_was_refused_half_way_goes_on_there() -> Result<(), Error> {
     database(&sandbox, "half").await;
     let made = "create table t (id int primary key, n tinyint not null); insert into t select seq, if(seq = 59000, 127, 1) from seq_1_to_60000";
     sandbox.nodes()[0].execute_in("half", made).await?;
-    sandbox.nodes()[0].execute_in("half", "create trigger seen after update on t for each row do 1").await?;
+    // The variable rules out a trial.
+    sandbox.nodes()[0].execute_in("half", "create trigger seen after update on t for each row set @seen = 1").await?;
+    let migrate = |sandbox, command| migrate(sandbox, &["--accept", "no-rollback"], command);
     let mut command = Command::new("/usr/bin/mariadb");
     command.arg(format!("--defaults-file={}", sandbox.app_cnf().display()));
     command.args(["-h{host}", "-P{port}", "half", "-e", "update t set n = n + 1"]);
-    let refused = ran(migrate(&sandbox, &[], &command)).expect_code(1);
+    let refused = ran(migrate(&sandbox, &command)).expect_code(1);
     assert!(refused.stderr.contains("ERROR 1264 (22003)"), "{}", refused.stderr);
     // The row is as wrong as before.
-    ran(migrate(&sandbox, &[], &command)).expect_code(6);
+    ran(migrate(&sandbox, &command)).expect_code(6);
     sandbox.nodes()[1].execute_in("half", "update t set n = 1 where id = 59000").await?;
-    ran(migrate(&sandbox, &[], &command)).expect_code(0);
+    ran(migrate(&sandbox, &command)).expect_code(0);
     for node in sandbox.nodes() {
         node.value("set statement wsrep_sync_wait = 1 for select 1").await?;
         assert_eq!(node.value("select sum(n = 2) from half.t").await?.as_deref(), Some("60000"), "{}", node.name());
     }
     // It has come to its end, so it is meant.
-    ran(migrate(&sandbox, &[], &command)).expect_code(0);
+    ran(migrate(&sandbox, &command)).expect_code(0);
     assert_eq!(sandbox.nodes()[0].value("select sum(n = 3) from half.t").await?.as_deref(), Some("60000"));
     Ok(())
 }
@@ -479,14 +481,14 @@ async fn no_committed_chunk_runs_again() -> Result<(), Error> {
     let sandbox = shared().await;
     let made = "create table t (id int primary key, wide int, n tinyint); create table log (id int primary key auto_increment, n tinyint); \
                 insert into t select seq, if(seq = 9000, 999, 1), 0 from seq_1_to_60000; analyze table t; \
-                create trigger audit after update on t for each row insert into log (n) values (new.n)";
+                create trigger audit after update on t for each row insert into log (n) values (@n := new.n)";
     for (name, sql) in
         [("rerun_update", "update t set n = wide"), ("rerun_replace", "replace into log (n) select wide from t")]
     {
         database(&sandbox, name).await;
         let node = &sandbox.nodes()[0];
         node.execute_in(name, made).await?;
-        let start = || ran(migrate(&sandbox, &[], &script(&sandbox, name, sql)));
+        let start = || ran(migrate(&sandbox, &["--accept", "no-rollback"], &script(&sandbox, name, sql)));
         let logged = format!("set statement wsrep_sync_wait = 1 for select count(*) from {name}.log");
         start().expect_code(1);
         assert_ne!(node.value(&logged).await?.as_deref(), Some("0"), "{sql} has committed no chunk");

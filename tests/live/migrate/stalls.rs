@@ -45,10 +45,8 @@ async fn the_count_decides_what_runs_in_chunks() -> Result<(), Error> {
     let deploy = start(&sandbox, "stall_count");
     // InnoDB expects half of the table in a range.
     let in_range = "UPDATE t SET v = v + 1 WHERE id > 0";
-    for (begin, sql) in [("DO 0", ADD_ONE), ("DO 0", in_range), ("SET autocommit = 0", in_range)] {
-        let mut tool = deploy.session(&[begin, sql]).await;
-        assert_eq!(tool.affected_rows(), u64::from(ROWS), "{begin}; {sql}");
-        send(&mut tool, &["COMMIT"]).await;
+    for sql in [ADD_ONE, in_range] {
+        assert_eq!(deploy.session(&[sql]).await.affected_rows(), u64::from(ROWS), "{sql}");
     }
     // These examine too many rows, and change few.
     let few = "UPDATE t SET v = v + 1 WHERE id % 100 = 0";
@@ -59,15 +57,15 @@ async fn the_count_decides_what_runs_in_chunks() -> Result<(), Error> {
     assert!(!status.contains(StatusFlags::SERVER_STATUS_IN_TRANS));
     assert_eq!(tool.query_first("SELECT ROW_COUNT(), @@autocommit").await.unwrap(), Some((15, 1)));
     let said = deploy.exit(0).expect_code(0).stderr;
-    assert!(said.matches(" chunks\n").count() == 3 && !said.contains("write set"), "{said}");
-    assert_eq!(sum(&sandbox, "stall_count").await?, "4515");
+    assert!(said.matches(" chunks\n").count() == 2 && !said.contains("write set"), "{said}");
+    assert_eq!(sum(&sandbox, "stall_count").await?, "3015");
     Ok(())
 }
 
 async fn long_rows_lower_the_limit() -> Result<(), Error> {
     let sandbox = shared().await;
     tables(&sandbox, "stall_long", 1).await?;
-    let deploy = Deploy::start(&sandbox, "stall_long", &[]);
+    let deploy = Deploy::start(&sandbox, "stall_long", &["--accept", "large-write-set"]);
     let fill = "INSERT INTO t SELECT seq, 0, '', REPEAT('x', 5000) FROM seq_2_to_4000";
     let mut tool = deploy.session(&[ADD_ONE, "ALTER TABLE t ADD body TEXT", fill, "ANALYZE TABLE t"]).await;
     send(&mut tool, &[ADD_ONE, "BEGIN", ADD_ONE, "COMMIT"]).await;

@@ -81,9 +81,8 @@ impl NewKeys {
             checks.push((key.name.clone(), query));
         }
         let select = format!("SELECT {} FROM {}", names.join(", "), parts.table.quoted());
-        open.session
-            .query(&format!("CREATE OR REPLACE TEMPORARY TABLE {collected} ENGINE = Aria {select} LIMIT 0"))
-            .await?;
+        let create = format!("CREATE TEMPORARY TABLE {collected} ENGINE = Aria {select} LIMIT 0");
+        open.session.query_all(&format!("DROP TEMPORARY TABLE IF EXISTS {collected}; {create}")).await?;
         // Under `enforce_storage_engine` the server may have taken InnoDB, and each ROLLBACK would empty the table.
         let made: Option<String> = open
             .session

@@ -17,7 +17,7 @@ use crate::referee::shapes::Dice;
 use crate::support::lock;
 
 /// Enough for every pair of the two longest axes.
-const BLOCK: u64 = 1000;
+const BLOCK: u64 = 1500;
 const CANDIDATES: usize = 40;
 
 const AXES: usize = 8;

@@ -27,6 +27,11 @@ const KILLED: i32 = -1;
 /// The exit code of `migrate` when SIGTERM has ended its command.
 const TERMINATED: i32 = 143;
 const RECOMPUTE: &str = "--accept recompute-values";
+const CHUNK_QUESTIONS: [&str; 2] = ["writes-rejected", "no-rollback"];
+
+fn with_answer(command: &[String], answer: &str) -> Vec<String> {
+    [&command[..1], &["--accept".to_owned(), answer.to_owned()], &command[1..]].concat()
+}
 
 /// One start of the program.
 pub struct Attempt {
@@ -140,6 +145,11 @@ impl Attempt {
         self.ran.code != 0 && self.says(&format!("{RECOMPUTE}@"))
     }
 
+    /// It has asked something whose answer must leave the rows exact.
+    pub fn asks_before_chunks(&self) -> bool {
+        self.ran.code != 0 && !self.was_hit && CHUNK_QUESTIONS.iter().any(|code| self.says(&format!("--accept {code}")))
+    }
+
     /// `resume` has closed a run of `migrate` that needs this answer.
     pub fn leaves_question_to_tool(&self) -> bool {
         self.is("resume") && self.says("Start the migration tool again.")
@@ -172,10 +182,8 @@ impl Attempt {
             0 => None,
             _ if self.leaves_question_to_tool() => Some(first.to_vec()),
             _ if self.asks() => words(&format!("resume --yes --accept {answer}")),
-            _ if self.asks_tool() => {
-                let answer = ["--accept", answer].map(String::from);
-                Some(first[..1].iter().cloned().chain(answer).chain(first[1..].iter().cloned()).collect())
-            }
+            _ if self.asks_tool() => Some(with_answer(first, answer)),
+            _ if self.asks_before_chunks() => Some(with_answer(first, &CHUNK_QUESTIONS.join(","))),
             // A killed program says nothing. Under `migrate`, `resume` must work as well as a second start.
             code if self.was_hit && (code == KILLED || under_migrate) => words("resume --yes"),
             5 if self.was_hit => Some(first.to_vec()),

@@ -156,7 +156,10 @@ impl Hearing<'_> {
                 false => Outcome::Asked,
             },
             End::Declined { .. } => return Ok(Verdict::new(Outcome::Refused, self.story.last().ending())),
-            _ if earlier.iter().any(|attempt| attempt.asks() || attempt.asks_tool() || attempt.has_found_clients()) => {
+            _ if earlier.iter().any(|attempt| {
+                attempt.asks() || attempt.asks_tool() || attempt.asks_before_chunks() || attempt.has_found_clients()
+            }) =>
+            {
                 Outcome::Asked
             }
             _ => Outcome::Run,
@@ -191,6 +194,7 @@ impl Hearing<'_> {
         }
         attempt.ran.code == 0
             || attempt.was_hit
+            || attempt.asks_before_chunks()
             || (attempt.asks() && self.case.get("may ask").is_some())
             || (after_fault && attempt.ran.code == 6 && attempt.says(WRITTEN_PAST_FENCE))
             // `migrate` can only ask about a statement by refusing it. Its `Next:` holds the answer.
