@@ -140,6 +140,7 @@ impl RowDefect {
 }
 
 // Conditions of a roll. Users type them after `--accept`, so they are compared as texts.
+pub(crate) const CONVERSION_WINDOW: &str = "conversion-window";
 pub(crate) const DROPPED_COLUMN_UNUSED: &str = "dropped-column-unused";
 pub(crate) const NEW_COLUMN_UNUSED: &str = "new-column-unused";
 pub(crate) const RENAMED_COLUMN_UNUSED: &str = "renamed-column-unused";

@@ -60,6 +60,9 @@ pub(super) struct RequestArgs {
     /// How long the questions to the rows (duplicates, orphans, ...) of one statement may take, such as 30s.
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = parse_duration)]
     pub(super) check_timeout: Duration,
+    /// Show values, and not only keys, in the samples of a failed row check.
+    #[arg(long)]
+    values: bool,
     #[command(flatten)]
     keep_dropped: KeepArg,
     /// Keep the old table of a shadow table current for so long, such as 30m: `schema revert` then swaps it back at once.
@@ -140,6 +143,7 @@ impl RequestArgs {
             wanted: self.method.into(),
             accepted: self.accept.clone(),
             check_timeout: self.check_timeout,
+            shows_values: self.values,
             to_run,
         })
     }

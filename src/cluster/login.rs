@@ -8,7 +8,7 @@ use secrecy::{ExposeSecret, SecretString};
 
 use super::error::bare_message;
 use super::{ClusterError, ConnectReason};
-use crate::config::{Address, Node, Timeouts, Tls, TlsMode};
+use crate::config::{Address, Node, Timeouts, Tls};
 use crate::server_error;
 use crate::wire::{self, Connection, Encryption};
 
@@ -90,14 +90,7 @@ impl Login {
             // A Unix socket cannot be overheard, and MariaDB's clients do not encrypt either.
             return Conn::new(builder.socket(Some(path.display().to_string()))).await.map(Connection::direct);
         }
-        let opts = Opts::from(builder);
-        match wire::connect(opts.clone(), &self.node.address, &encryption).await {
-            // As with MariaDB's own clients: preferred means that no encryption is better than no connection.
-            Err(error) if tls.mode == TlsMode::Preferred && is_tls(&error) => {
-                wire::connect(opts, &self.node.address, &Encryption::none()).await
-            }
-            other => other,
-        }
+        wire::connect(Opts::from(builder), &self.node.address, &encryption).await
     }
 }
 
@@ -129,15 +122,13 @@ fn connect_error(node: &Node, error: Error, origin: &str) -> ClusterError {
         Error::Driver(DriverError::NoClientSslFlagFromServer) => {
             (ConnectReason::Tls, "the server offers no encryption, and `tls` demands it".to_owned())
         }
+        error if bare_message(&error).contains("UnsupportedCertVersion") => (
+            ConnectReason::Tls,
+            "its TLS certificate is not of X.509 version 3; replace it, or connect unencrypted with `tls = \"disabled\"`".to_owned(),
+        ),
         error => (network_reason(&error), bare_message(&error)),
     };
     ClusterError::Connect { node: node.name.clone(), address: node.address.to_string(), reason, message }
-}
-
-/// Whether the error is a failure to set up TLS.
-fn is_tls(error: &Error) -> bool {
-    matches!(error, Error::Driver(DriverError::NoClientSslFlagFromServer))
-        || network_reason(error) == ConnectReason::Tls
 }
 
 fn network_reason(error: &Error) -> ConnectReason {

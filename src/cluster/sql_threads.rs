@@ -65,13 +65,16 @@ impl SqlThread {
         };
         let has_begun = |link: &&Link| self.links.as_ref().map_or(link.applies, |then| link.has_begun_since(then));
         let then = self.links.iter().flatten().find(|link| self.is_of(link));
+        // The server counts the starts of all its connections together.
+        let others_running = now.iter().filter(|link| link.node == self.node && !self.is_of(link) && link.applies);
+        let explained_starts = self.starts..=self.starts + others_running.count() as u64;
         Some(if let Some(other) = now.iter().filter(|link| !self.is_of(link)).find(has_begun) {
             format!("{} has been set to replicate from {}", other.node, other.source)
         } else if then.is_some_and(|then| then.source != own.source) {
             format!("its source has been changed to {}", own.source)
         } else if !own.reads && then.is_none_or(|then| then.reads) {
             "its I/O thread has been stopped".to_owned()
-        } else if own.starts != self.starts {
+        } else if own.applies && own.starts != self.starts || !explained_starts.contains(&own.starts) {
             "somebody else has started replication there, or the node has restarted".to_owned()
         } else {
             return None;
@@ -132,13 +135,17 @@ pub(crate) async fn running(session: &mut Session) -> Result<Vec<SqlThread>, Clu
         if row.get::<String>("Slave_SQL_Running")? != "Yes" {
             continue;
         }
-        if row.get::<String>("Until_Condition")? != "None" {
-            return Err(ClusterError::Unsupported("It was started with UNTIL, which a new start would lose.".into()));
-        }
         if would_drop_relay_log(&row)? {
             return Err(ClusterError::Unsupported(format!("{DROPS_RELAY_LOG} Wait until it has applied them.")));
         }
-        threads.push(SqlThread { node: node.clone(), connection: row.get("Connection_name")?, starts, links: None });
+        let thread = SqlThread { node: node.clone(), connection: row.get("Connection_name")?, starts, links: None };
+        if row.get::<String>("Until_Condition")? != "None" {
+            return Err(ClusterError::Unsupported(format!(
+                "It was started with UNTIL, which a new start would lose. Run `{}` there for the time of the change.",
+                thread.stop_sql()
+            )));
+        }
+        threads.push(thread);
     }
     Ok(threads)
 }

@@ -81,10 +81,15 @@ impl Text {
             secrets::collect_value(value);
         }
         // What cannot be read is reported when the statements are analyzed.
+        let mut sets = Vec::new();
         let _ = self.visit_statements(way, dialect, |statement| {
             secrets::collect(statement.text);
+            let is_set = statement.text.as_bytes().get(..3).is_some_and(|verb| verb.eq_ignore_ascii_case(b"SET"));
+            sets.extend(is_set.then(|| statement.text.to_owned()));
             Ok(())
         });
+        // Only a later statement shows that a variable holds a secret.
+        sets.iter().rev().for_each(|set| secrets::collect(set));
     }
 
     /// Whether its framework sorts names as text, so that `20240315_a` comes after `20230101120000_b`: Prisma and dbmate do.

@@ -187,7 +187,7 @@ impl Default for Policy {
             keep_old: None,
             definer: None,
             verify_rows: VerifyRows::Auto,
-            confirm_delete_all: false,
+            confirm_delete_all: true,
             confirm_large_write_set: false,
         }
     }

@@ -22,9 +22,8 @@ pub fn fold(text: &str, width: u16, hang: usize) -> String {
             continue;
         }
         let hang = hang.max(line.len() - line.trim_start_matches(' ').len());
-        // A command with an explanation beside it is short, and only the explanation breaks.
         let begins = |words| line.trim_start().starts_with(words);
-        let is_command = (begins("Next: schema ") || begins("schema resume --accept ")) && !line.contains("   (");
+        let is_command = begins("Next: schema ") || begins("schema resume --accept ");
         let continuation = if is_command { " \\" } else { "" };
         let mut used = 0;
         for word in words(line, is_command || line.trim_end().ends_with(';')) {

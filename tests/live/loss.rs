@@ -52,13 +52,12 @@ async fn a_delete_is_counted_and_an_emptied_table_is_named() -> Result<(), Error
         async || sandbox.nodes()[0].value("set statement wsrep_sync_wait = 1 for select count(*) from loss.t").await;
     let config = quick_config(&sandbox);
     let policy = std::fs::read_to_string(&config).unwrap();
-    std::fs::write(&config, policy.replace("[policy]", "[policy]\nconfirm_delete_all = true")).unwrap();
-    let refused = schema_with(config.path(), &emptying).expect_code(3);
+    std::fs::write(&config, policy.replace("[policy]", "[policy]\nconfirm_delete_all = false")).unwrap();
+    let refused = schema(&sandbox, &emptying).expect_code(3);
     assert!(refused.stderr.contains(named), "{}", refused.stderr);
     assert_eq!(rows().await?.as_deref(), Some("500"));
 
-    let warned = schema(&sandbox, &emptying).expect_code(0);
-    assert!(warned.stderr.contains(named), "{}", warned.stderr);
+    schema_with(config.path(), &emptying).expect_code(0);
     assert_eq!(rows().await?.as_deref(), Some("0"));
     Ok(())
 }

@@ -73,6 +73,7 @@ mod odd_tables;
 mod oracle;
 mod pinned;
 mod plan;
+mod privacy;
 mod privileges;
 mod procedure_cache;
 #[path = "../real_proxysql.rs"]
@@ -166,6 +167,7 @@ fn areas() -> Vec<Test> {
         next_steps::tests(),
         oracle::tests(),
         plan::tests(),
+        privacy::tests(),
         privileges::tests(),
         procedure_cache::tests(),
         reasons::tests(),

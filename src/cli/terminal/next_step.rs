@@ -12,7 +12,7 @@ pub(crate) fn ready_to_paste(command: &str) -> String {
 /// The last words of a run, in which the command after `Next:`, and each that has a line of its own, is ready to paste.
 pub(crate) fn with_pasteable_commands(page: &str) -> String {
     let complete = |line: &str| {
-        let command = line.trim().trim_start_matches("Next: ").split("   (").next().unwrap_or_default();
+        let command = line.trim().trim_start_matches("Next: ");
         if command.starts_with("schema ") {
             line.replacen(command, &ready_to_paste(command), 1)
         } else {

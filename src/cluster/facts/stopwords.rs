@@ -16,12 +16,13 @@ impl Stopwords {
     /// `None` if InnoDB keeps none for the table.
     ///
     /// The server shows them only for the table that the global `innodb_ft_aux_table` names. One block sets that and puts it back, so
-    /// that a killed process cannot leave it changed.
+    /// that a killed process cannot leave it changed. The name of a table that is gone cannot be put back, and becomes NULL.
     pub(crate) async fn of(session: &mut Session, table: &TableName) -> Result<Option<Self>, ClusterError> {
         let value =
             |key: &str| format!("(SELECT value FROM information_schema.innodb_ft_config WHERE `key` = '{key}')");
         let block = format!(
-            "BEGIN NOT ATOMIC DECLARE was TEXT DEFAULT @@GLOBAL.innodb_ft_aux_table; DECLARE enabled, words TEXT; \
+            "BEGIN NOT ATOMIC DECLARE was TEXT DEFAULT (SELECT name FROM information_schema.innodb_sys_tables \
+             WHERE name = BINARY @@GLOBAL.innodb_ft_aux_table); DECLARE enabled, words TEXT; \
              SET GLOBAL innodb_ft_aux_table = {}; SET enabled = {}, words = {}; SET GLOBAL innodb_ft_aux_table = was; \
              SELECT enabled, (SELECT name FROM information_schema.innodb_sys_tables WHERE name = BINARY words); END",
             filename::encode_name_sql(table),

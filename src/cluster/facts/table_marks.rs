@@ -24,7 +24,10 @@ impl TableIds {
              name NOT LIKE BINARY '%/FTS\\_0%' ORDER BY 1 DESC",
             filename::decode_name_sql("name")
         );
-        let Some(rows) = ignore_server_error(session.query(&sql).await)? else { return Ok(Self::default()) };
+        let rows = match session.query(&sql).await {
+            Err(error) if error.is_denied() => return Ok(Self::default()),
+            rows => rows?,
+        };
         rows.iter().map(|row| Ok((filename::table(&row, 1)?, row.get(0)?))).collect::<Result<_, _>>().map(Self)
     }
 

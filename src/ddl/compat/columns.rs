@@ -222,7 +222,7 @@ fn require_conversion_window(sides: &mut Sides, profile: &ServerProfile) {
         sides.window = true;
         let text = "slave_type_conversions is set to ALL_NON_LOSSY,ALL_LOSSY on all nodes while the change rolls, and restored \
                     afterwards; without it rows are refused and nodes are lost.";
-        sides.add_guarded_condition("conversion-window", text, Some(Vec::new()));
+        sides.add_guarded_condition(crate::reason_code::CONVERSION_WINDOW, text, Some(Vec::new()));
     }
 }
 

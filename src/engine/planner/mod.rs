@@ -84,6 +84,8 @@ pub struct Request {
     pub accepted: Vec<String>,
     /// The timeout for the row checks of one statement.
     pub check_timeout: Duration,
+    /// `--values`: samples of a failed row check show values, and not only keys.
+    pub shows_values: bool,
     /// Whether the plan will be run at once, by the planning account.
     pub to_run: bool,
     /// Facts reused from the previous statement, when `schema migrate` plans statements one by one.
@@ -146,6 +148,7 @@ impl Request {
             wanted,
             accepted: Vec::new(),
             check_timeout: CHECK_TIMEOUT,
+            shows_values: false,
             to_run: true,
             carried: None,
             swaps_back: Vec::new(),
@@ -181,6 +184,7 @@ struct Choices<'a> {
     wanted: Override,
     accepted: &'a [String],
     check_timeout: Duration,
+    shows_values: bool,
     stage: Stage,
     carried: Option<Carried>,
     swaps_back: &'a [SwapBack],
@@ -210,6 +214,7 @@ pub fn plan<'a>(
                 wanted,
                 accepted,
                 check_timeout,
+                shows_values: request.shows_values,
                 stage,
                 carried,
                 swaps_back,
@@ -281,6 +286,7 @@ pub(crate) fn recheck<'a>(
             wanted: saved.wanted,
             accepted: &accepted,
             check_timeout,
+            shows_values: false,
             stage: Stage::BeforeRun,
             carried: None,
             swaps_back: &[],

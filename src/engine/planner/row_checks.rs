@@ -33,7 +33,12 @@ pub(super) fn demand_exact_values(analysis: &mut Analysis) {
 }
 
 /// Notes samples of the values that the statement alters, or else the query that would find them.
-pub(super) async fn name_altered_values(connector: &Connector, node: &Node, analysis: &mut Analysis) {
+pub(super) async fn name_altered_values(
+    connector: &Connector,
+    node: &Node,
+    analysis: &mut Analysis,
+    wish: &Choices<'_>,
+) {
     for (check, _) in std::mem::take(&mut analysis.data.altered_values) {
         if check.blind.is_some() {
             continue;
@@ -43,7 +48,9 @@ pub(super) async fn name_altered_values(connector: &Connector, node: &Node, anal
             match query_until_deadline(connector, node, &check.some(), settings, Instant::now() + BRIEF_CHECK_TIMEOUT)
                 .await
             {
-                Ok(rows) if !rows.is_empty() => format!("There are {}, such as {}.", check.what, samples(&rows)),
+                Ok(rows) if !rows.is_empty() => {
+                    format!("There are {}{}.", check.what, wish.samples(&rows, check.key_columns))
+                }
                 Err(error) if error.is_statement_timeout() => {
                     format!("There may be {}. This finds them: {}", check.what, check.all)
                 }
@@ -87,7 +94,7 @@ pub(super) async fn run_row_checks(
             (None, Err(error)) if error.is_unknown_column_or_table() => {}
             (None, Ok(_)) => misfit = Some(truncation_reason(&sql)),
             (Some(check), Ok(rows)) => match &check.blind {
-                None => found.push(offending_rows_reason(check, &rows)),
+                None => found.push(offending_rows_reason(check, &rows, wish)),
                 Some(why) if accepted => tracing::warn!("{}: {why}", check.code.as_str()),
                 Some(why) => found.push(unanswerable_check_reason(check, why)),
             },
@@ -141,7 +148,7 @@ pub(super) async fn rule_out_copies(
                 query_until_deadline(connector, node, &check.sql, (analysis, Some(&analysis.source.session)), end)
                     .await;
             let Some(rows) = rows.ok().filter(|rows| !rows.is_empty()) else { continue };
-            let found = format!("{}, such as {}", check.what, samples(&rows));
+            let found = format!("{}{}", check.what, wish.samples(&rows, check.key_columns));
             let text = format!("There are {found}. Fix them first. Some of them: {}", check.sql);
             analysis.methods.alter_step = analysis.methods.alter_step.take().map(|_| Err(text));
             ruled_out = true;
@@ -212,11 +219,11 @@ fn truncation_reason(guard: &str) -> Reason {
     Reason::new(MISFIT, text)
 }
 
-fn offending_rows_reason(check: &DataCheck, rows: &Rows) -> Reason {
+fn offending_rows_reason(check: &DataCheck, rows: &Rows, wish: &Choices<'_>) -> Reason {
     let text = format!(
-        "There are {}, such as {}. Fix them first. This query lists them: {}",
+        "There are {}{}. Fix them first. This query lists them: {}",
         check.what,
-        samples(rows),
+        wish.samples(rows, check.key_columns),
         check.all
     );
     Reason::new(format!("rows-{}", check.code.as_str()), text)
@@ -245,10 +252,20 @@ fn unfinished_check_reason(what: &str, sql: &str, error: &ClusterError, wish: &C
     Reason::new(ROWS_UNCHECKED, text)
 }
 
-/// The rows of an answer, for a message: `(7, returned), (9, lost)`.
-pub(crate) fn samples(rows: &Rows) -> String {
+impl Choices<'_> {
+    /// Values can be secrets, and a refusal ends up in the log of a pipeline. So they are shown only on demand.
+    fn samples(&self, rows: &Rows, key_columns: usize) -> String {
+        samples(rows, if self.shows_values { usize::MAX } else { key_columns })
+    }
+}
+
+/// The first `columns` of the rows of an answer, as the end of a clause: `, such as (7, returned), (9, lost)`.
+pub(crate) fn samples(rows: &Rows, columns: usize) -> String {
+    if columns == 0 {
+        return String::new();
+    }
     let each = rows.iter().map(|row| {
-        let values = (0..row.width()).map(|column| match row.get::<Option<String>>(column) {
+        let values = (0..row.width().min(columns)).map(|column| match row.get::<Option<String>>(column) {
             Ok(Some(value)) => value.chars().take(40).collect(),
             Ok(None) => "NULL".to_owned(),
             Err(_) => "(not text)".to_owned(),
@@ -258,5 +275,5 @@ pub(crate) fn samples(rows: &Rows) -> String {
         let count = rows.has_column("rows").then(|| values.pop()).flatten().map(|count| format!(" in {count} rows"));
         format!("({}){}", values.join(", "), count.unwrap_or_default())
     });
-    each.collect::<Vec<_>>().join(", ")
+    format!(", such as {}", each.collect::<Vec<_>>().join(", "))
 }

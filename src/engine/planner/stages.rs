@@ -266,7 +266,7 @@ impl<'a> Planning<'a> {
             let (found, misfit) =
                 row_checks::run_row_checks(self.connector, self.quietest, analysis, &self.choices).await;
             if found.is_empty() {
-                row_checks::name_altered_values(self.connector, self.quietest, analysis).await;
+                row_checks::name_altered_values(self.connector, self.quietest, analysis, &self.choices).await;
             }
             obstacles.of_statements.extend((!found.is_empty()).then_some((analysis.index, found)));
             obstacles.misfits.extend(misfit.map(|misfit| (analysis.index, misfit)));

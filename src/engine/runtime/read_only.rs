@@ -22,6 +22,8 @@ struct Routes<'a> {
     node: &'a str,
     routes: Vec<Route>,
     read_only: BTreeSet<String>,
+    /// The nodes of the run whose `read_only` could not be read.
+    unread: BTreeSet<String>,
 }
 
 impl<'a> Routes<'a> {
@@ -32,9 +34,11 @@ impl<'a> Routes<'a> {
             routes.clear();
         }
         let names = BTreeSet::from_iter(routes.iter().flat_map(|route| route.with.iter().chain(&route.without)));
-        let look = async |name: &String| has_read_only(connector, name).await?.then(|| name.clone());
-        let read_only = join_all(names.into_iter().map(look)).await.into_iter().flatten().collect();
-        Ok(Self { node, routes, read_only })
+        let seen =
+            join_all(names.into_iter().map(async |name| (name.clone(), has_read_only(connector, name).await))).await;
+        let with = |answer| seen.iter().filter(move |(_, seen)| *seen == answer).map(|(name, _)| name.clone());
+        let unread = with(None).filter(|name| connector.node(name).is_ok()).collect();
+        Ok(Self { node, routes, read_only: with(Some(true)).collect(), unread })
     }
 
     fn all_take_writes(&self, nodes: &[String]) -> bool {
@@ -72,8 +76,15 @@ pub(super) async fn check_drain(
     node: &str,
     standby: Option<&str>,
 ) -> Result<(), Error> {
-    let routes = Routes::read(connector, fleet, node).await?;
+    let mut routes = Routes::read(connector, fleet, node).await?;
+    let unread = Vec::from_iter(routes.unread.iter().filter(|name| *name != node).cloned());
+    routes.read_only.extend(unread);
     let Some((route, heir)) = routes.broken_by_drain(standby) else { return Ok(()) };
+    if routes.unread.contains(heir) {
+        let text =
+            format!("Without {node}, the writes could go to {heir}, and it is unknown whether that has read_only.");
+        return Err(Error::new(Trouble::Unreachable, &route.balancer, text));
+    }
     let text =
         format!("Without {node}, backend {} could send the writes to {heir}, which has read_only.", route.backend);
     let advice = format!("Switch read_only off on {heir} for the turn of {node}.");
@@ -123,6 +134,7 @@ mod tests {
             node: "a",
             routes: backends.split(' ').map(route).collect(),
             read_only: names(read_only).into_iter().collect(),
+            unread: BTreeSet::new(),
         }
     }
 

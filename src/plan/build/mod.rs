@@ -115,7 +115,12 @@ fn planned(mut analysis: Analysis, decision: Decision, situation: &Situation<'_>
     if decision.method == Method::Rsu && !situation.accepts(ROWS_UNCHECKED) {
         // Check again for incompatible rows at run time: clients can write one until the guard triggers exist.
         let what = "values that fit only one of the two schemas".to_owned();
-        late_checks.extend(analysis.methods.rolling.misfits.map(|sql| LateCheck { what, sql, shows_keys: false }));
+        late_checks.extend(analysis.methods.rolling.misfits.map(|sql| LateCheck {
+            what,
+            sql,
+            shows_keys: false,
+            key_columns: 0,
+        }));
     }
     PlannedStatement {
         index: analysis.index,
@@ -169,7 +174,7 @@ fn losses(analysis: &Analysis, decision: &Decision, situation: &Situation<'_>) -
     if deletion.all && deletion.rows.is_none() {
         deletion.rows = situation.sizes.get(&deletion.table).and_then(|facts| facts.rows);
     }
-    if situation.policy.confirm_delete_all {
+    if situation.policy.confirm_delete_all && !analysis.data.fresh {
         destroys.extend(deletion.loss());
     }
     (destroys, Some(deletion))

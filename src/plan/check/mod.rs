@@ -38,7 +38,7 @@ pub(crate) use catch_up::{long_turn, would_never_catch_up};
 pub(crate) use flow_control::is_strained;
 pub use naming::names;
 pub(crate) use quorum::QUORUM;
-pub(crate) use replication::REPLICATION_STOPS;
+pub(crate) use replication::{REPLICATION_STOPS, STOP_THREADS_YOURSELF};
 use serde::{Deserialize, Serialize};
 
 use super::Plan;

@@ -2,6 +2,8 @@
 //! can set it again, fails with error 1677, and is voted out (measured on 10.11.19). Only its option file prevents that.
 
 use super::{Check, CheckInput, Inspect, Notes, STAGES_BEFORE_RUN, Verdict};
+use crate::plan::Override;
+use crate::reason_code::CONVERSION_WINDOW;
 
 pub(super) const CHECK: Check = Check {
     name: "rejoin",
@@ -18,14 +20,15 @@ fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
     let mut windows =
         input.plan.needs().filter_map(|needs| needs.window).map(|(index, window)| (index, &window.setting));
     if let Some((index, setting)) = windows.find(|(_, setting)| !is_set(setting)) {
+        let is_chosen = input.plan.wanted == Override::Rsu || input.plan.accepts(CONVERSION_WINDOW);
         notes.add(
-            Verdict::Warned,
+            if is_chosen { Verdict::Warned } else { Verdict::Failed },
             None,
             format!(
                 "A node that restarts while statement {index} rolls is voted out: it lacks slave_type_conversions."
             ),
             format!(
-                "To prevent that, put slave_type_conversions={setting} into each node's option file until the run ends."
+                "To prevent that, put slave_type_conversions={setting} into each node's option file until the run ends, and SET GLOBAL it. Or take the risk: --accept {CONVERSION_WINDOW}."
             ),
         );
     }

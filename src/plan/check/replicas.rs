@@ -25,8 +25,8 @@ fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
                             replica.user, replica.host
                         ),
                         "Do not move it to another node during the roll. With slave_parallel_threads it needs \
-                         slave_parallel_mode=minimal meanwhile: else it applies domains side by side. With DO_DOMAIN_IDS it \
-                         skips the statement without an error: use IGNORE_DOMAIN_IDS there instead.",
+                         slave_parallel_mode=minimal meanwhile: else it applies domains side by side. It must have no \
+                         DO_DOMAIN_IDS.",
                     );
                 }
             }

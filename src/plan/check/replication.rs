@@ -47,6 +47,9 @@ fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
     }
 }
 
+pub(crate) const STOP_THREADS_YOURSELF: &str = "While its I/O thread runs, you can stop each SQL thread yourself for the time of \
+    the change, by `STOP SLAVE SQL_THREAD`, or `STOP SLAVE 'NAME' SQL_THREAD` for a named connection.";
+
 fn inspect_sql_threads(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
     if !input.uses_toi() && !input.uses_rsu() {
         return;
@@ -64,7 +67,7 @@ fn inspect_sql_threads(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
             "{saw} DDL can end its SQL thread and make it skip a transaction, and the account may not stop that thread."
         );
         let advice = format!(
-            "GRANT {} ON *.* TO {}. Or run STOP SLAVE SQL_THREAD there for the time of the change. Or take the risk: \
+            "GRANT {} ON *.* TO {}. {STOP_THREADS_YOURSELF} Or take the risk: \
              --accept {REPLICATION_STOPS}.",
             lacking.join(", "),
             facts.account

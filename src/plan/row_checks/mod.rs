@@ -45,6 +45,13 @@ pub struct LateCheck {
     /// The query returns keys or values that show which rows it found.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub shows_keys: bool,
+    /// How many of its first columns are the rows' key. The others are values.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub key_columns: usize,
+}
+
+fn is_zero(number: &usize) -> bool {
+    *number == 0
 }
 
 impl LateCheck {
@@ -57,7 +64,7 @@ impl LateCheck {
 
 impl From<DataCheck> for LateCheck {
     fn from(check: DataCheck) -> Self {
-        Self { sql: check.some(), what: check.what, shows_keys: check.shows_keys }
+        Self { sql: check.some(), what: check.what, shows_keys: check.shows_keys, key_columns: check.key_columns }
     }
 }
 
@@ -75,6 +82,8 @@ pub struct DataCheck {
     pub as_written: bool,
     /// The query returns keys or values that show which rows it found.
     pub shows_keys: bool,
+    /// How many of its first columns are the rows' key. The others are values.
+    pub key_columns: usize,
 }
 
 impl DataCheck {
@@ -197,7 +206,7 @@ fn data_check_where(
     let shows_keys = !listed.is_empty();
     let listed = if shows_keys { listed.join(", ") } else { "1".to_owned() };
     let all = format!("SELECT {listed} FROM {relation} WHERE {condition}");
-    DataCheck { code, what, all, blind: None, as_written: false, shows_keys }
+    DataCheck { code, what, all, blind: None, as_written: false, shows_keys, key_columns: key }
 }
 
 fn nulls(column: &str, source: &Source<'_>) -> DataCheck {
@@ -290,7 +299,7 @@ impl Questions<'_> {
         let all = format!(
             "SELECT `value` FROM (SELECT {text} AS `value` FROM {relation}{enough}) AS `defaults` WHERE {condition}"
         );
-        Some(DataCheck { code, what, all, blind: None, as_written: true, shows_keys: true })
+        Some(DataCheck { code, what, all, blind: None, as_written: true, shows_keys: true, key_columns: 0 })
     }
 
     /// The columns that an expression reads, without words that only look like columns, such as the unit of an INTERVAL.
@@ -374,7 +383,15 @@ impl Questions<'_> {
             no_nulls.join(" AND ")
         );
         let as_written = relation.contains(" AS DATETIME(");
-        Some(DataCheck { code: RowDefect::Duplicates, what, all, blind: None, as_written, shows_keys: true })
+        Some(DataCheck {
+            code: RowDefect::Duplicates,
+            what,
+            all,
+            blind: None,
+            as_written,
+            shows_keys: true,
+            key_columns: 0,
+        })
     }
 
     /// The check for rows without a parent under a new foreign key. If the key lists no parent columns, the server takes those of
@@ -427,7 +444,15 @@ impl Questions<'_> {
         let shown: Vec<String> = names.iter().map(|column| format!("c.{}", quote(column))).collect();
         let set: Vec<String> = own.iter().map(|column| format!("c.{} IS NOT NULL", quote(column))).collect();
         let all = format!("SELECT {} FROM {child} WHERE {}{has_parent}", shown.join(", "), set.join(" AND "));
-        Some(DataCheck { code: RowDefect::Orphans, what, all, blind: None, as_written: false, shows_keys: true })
+        Some(DataCheck {
+            code: RowDefect::Orphans,
+            what,
+            all,
+            blind: None,
+            as_written: false,
+            shows_keys: true,
+            key_columns: self.after.key().len(),
+        })
     }
 
     fn violators(&self, check: &CheckDef) -> DataCheck {

@@ -122,7 +122,15 @@ fn counter_overflow_check(table: &TableName, old: &Column, new: &Column) -> Opti
         "ids to come that {} cannot hold (`ALTER TABLE {table} AUTO_INCREMENT = 1` resets the counter)",
         new.data_type
     );
-    let check = DataCheck { code: RowDefect::Counter, what, all, blind: None, as_written: false, shows_keys: true };
+    let check = DataCheck {
+        code: RowDefect::Counter,
+        what,
+        all,
+        blind: None,
+        as_written: false,
+        shows_keys: true,
+        key_columns: 0,
+    };
     (most < old.data_type.integer_range().1).then_some(check)
 }
 

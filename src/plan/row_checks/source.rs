@@ -105,7 +105,7 @@ impl Source<'_> {
             Rows::In(table, _) => format!("SELECT 1 FROM {}", table.quoted()),
             _ => "SELECT 1".to_owned(),
         };
-        DataCheck { code, what, all, blind: Some(why), as_written: false, shows_keys: false }
+        DataCheck { code, what, all, blind: Some(why), as_written: false, shows_keys: false, key_columns: 0 }
     }
 }
 

@@ -123,6 +123,7 @@ impl Keyless {
                 "SELECT {key} FROM {table} WHERE {range} GROUP BY {key} HAVING COUNT(*) > {MOST_TIES} LIMIT 3"
             ),
             shows_keys: true,
+            key_columns: 0,
         }
     }
 

@@ -267,7 +267,7 @@ pub fn answer(
         let _ = writeln!(page, "  If the statement is wrong, correct the file and run the same `schema apply` again.");
     }
     if let Some((command, does)) = next_step(ending.outcome, ending.way_on) {
-        let _ = writeln!(page, "  Next: {command}   ({does})");
+        let _ = writeln!(page, "  The next command {does}.\n  Next: {command}");
     }
     page
 }

@@ -7,7 +7,10 @@ use std::collections::BTreeSet;
 use std::ops::Bound;
 use std::sync::{PoisonError, RwLock, RwLockReadGuard};
 
-use super::{ANY_VERSION, is_secret_variable_name, literal_ranges, may_hold_secret, names_secret, significant_tokens};
+use super::{
+    ANY_VERSION, cryptographic_inputs, is_secret_variable_name, literal_ranges, may_hold_secret, names_secret,
+    significant_tokens,
+};
 use crate::sql::{Token, TokenKind};
 
 const MASK: &str = "***";
@@ -25,11 +28,13 @@ pub(crate) struct Secrets {
     sure: BTreeSet<String>,
     /// All strings of the statements that may hold a secret. They are masked where a message quotes them.
     quoted: BTreeSet<String>,
+    /// The variables, in lower case, whose values reach a function for encryption or hashing.
+    variables: BTreeSet<String>,
 }
 
 impl Secrets {
     const fn new() -> Self {
-        Self { sure: BTreeSet::new(), quoted: BTreeSet::new() }
+        Self { sure: BTreeSet::new(), quoted: BTreeSet::new(), variables: BTreeSet::new() }
     }
 
     /// The secrets of one statement.
@@ -40,6 +45,14 @@ impl Secrets {
     }
 
     fn add_statement(&mut self, sql: &str) {
+        // What a SET computes a secret from is a secret too.
+        let is_set = significant_tokens(sql).next().is_some_and(|first| first.is_word(sql, "SET"));
+        let inputs = if is_set && self.names_variable(sql) {
+            significant_tokens(sql).collect()
+        } else {
+            cryptographic_inputs(sql)
+        };
+        self.variables.extend(inputs.into_iter().filter_map(|token| user_variable(token, sql)));
         let places = literal_ranges(sql);
         let mut is_secrets_place = false;
         for token in significant_tokens(sql) {
@@ -55,7 +68,9 @@ impl Secrets {
                     }
                     is_secrets_place = false;
                 }
-                TokenKind::Variable => is_secrets_place = is_secret_variable_name(token.text(sql)),
+                TokenKind::Variable => {
+                    is_secrets_place = is_secret_variable_name(token.text(sql)) || self.names_variable(token.text(sql));
+                }
                 _ if token.is_word(sql, "IDENTIFIED") || names_secret(&token.unquoted(sql, ANY_VERSION)) => {
                     is_secrets_place = true;
                 }
@@ -65,6 +80,11 @@ impl Secrets {
                 _ => {}
             }
         }
+    }
+
+    fn names_variable(&self, sql: &str) -> bool {
+        let mut variables = significant_tokens(sql).filter_map(|token| user_variable(token, sql));
+        !self.variables.is_empty() && sql.contains('@') && variables.any(|name| self.variables.contains(&name))
     }
 
     fn add(&mut self, value: &str, is_sure: bool) {
@@ -108,6 +128,13 @@ impl Secrets {
         }
         self.masked(&(shown + rest)).into_owned()
     }
+}
+
+/// The name of a user variable, in lower case and without quotes.
+fn user_variable(token: Token, sql: &str) -> Option<String> {
+    let name =
+        token.text(sql).strip_prefix('@').filter(|name| token.kind == TokenKind::Variable && !name.starts_with('@'))?;
+    Some(name.trim_matches(['`', '\'', '"']).to_lowercase())
 }
 
 /// The longest of the values with which a text begins.
@@ -168,7 +195,8 @@ pub(crate) fn unmask_object_names<'n>(names: impl Iterator<Item = &'n str>) {
 }
 
 pub(super) fn contains_known_secret(sql: &str) -> bool {
-    !known().sure_in(sql).is_empty()
+    let known = known();
+    !known.sure_in(sql).is_empty() || known.names_variable(sql)
 }
 
 /// Any text, or JSON, as it may leave the program.

@@ -32,7 +32,47 @@ pub(crate) fn has_secret_keyword(sql: &str) -> bool {
 fn writes_secret_column(sql: &str) -> bool {
     const VERBS: &[&str] = &["INSERT", "UPDATE", "REPLACE", "DELETE", "CALL", "SET", "SELECT", "DO"];
     significant_tokens(sql).next().is_some_and(|first| first.is_any(sql, VERBS))
-        && sql.split(|char: char| !(char.is_alphanumeric() || char == '_')).any(names_secret)
+        && sql
+            .split(|char: char| !(char.is_alphanumeric() || char == '_'))
+            .filter(|word| names_secret(word) || is_cryptographic(word))
+            .map(names_secret)
+            .max()
+            .is_some_and(|is_named| is_named || !cryptographic_inputs(sql).is_empty())
+}
+
+/// Whether a function encrypts or hashes.
+fn is_cryptographic(name: &str) -> bool {
+    const FUNCTIONS: [&str; 12] = [
+        "AES_DECRYPT",
+        "AES_ENCRYPT",
+        "DECODE",
+        "DES_DECRYPT",
+        "DES_ENCRYPT",
+        "ENCODE",
+        "ENCRYPT",
+        "KDF",
+        "MD5",
+        "SHA",
+        "SHA1",
+        "SHA2",
+    ];
+    FUNCTIONS.iter().any(|function| function.eq_ignore_ascii_case(name))
+}
+
+/// The strings and variables among the arguments of such functions. They are secrets whatever their names.
+fn cryptographic_inputs(sql: &str) -> Vec<Token> {
+    let (mut inputs, mut depth, mut is_after_name) = (Vec::new(), 0_usize, false);
+    for token in significant_tokens(sql) {
+        if token.is_punct(b'(') && (is_after_name || depth > 0) {
+            depth += 1;
+        } else if token.is_punct(b')') {
+            depth = depth.saturating_sub(1);
+        } else if depth > 0 && matches!(token.kind, TokenKind::String | TokenKind::Variable) {
+            inputs.push(token);
+        }
+        is_after_name = token.kind == TokenKind::Word && is_cryptographic(token.text(sql));
+    }
+    inputs
 }
 
 /// Whether a name is that of a secret itself, as `smtp_password` is and `password_changed_at` is not.

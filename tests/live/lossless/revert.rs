@@ -45,7 +45,7 @@ const CASES: &[Case] = &[
         change: "ALTER TABLE t MODIFY d DECIMAL(11,5)",
         keeps_old: true,
         later: "UPDATE t SET d = 1.00005",
-        refused: Some("such as (1, 1.00005)"),
+        refused: Some("such as (1)"),
         then: ("SELECT d FROM shop.t", "1.00005"),
         ..USUAL
     },
@@ -53,7 +53,7 @@ const CASES: &[Case] = &[
         name: "text_is_not_respelt",
         change: "ALTER TABLE t MODIFY n VARCHAR(12)",
         later: "UPDATE t SET n = '007'",
-        refused: Some("such as (1, 007)"),
+        refused: Some("such as (1)"),
         ..USUAL
     },
     Case {

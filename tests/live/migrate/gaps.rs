@@ -13,6 +13,7 @@ pub fn tests() -> Vec<Test> {
     vec![
         test!(Quick, a_gap_is_asked_about_only_beside_clients),
         test!(Quick, a_call_is_asked_about_what_it_would_destroy),
+        test!(Full, a_checksum_notices_a_flag_that_has_moved),
         test!(Full, a_delete_after_a_copy_loses_no_write),
     ]
 }
@@ -72,5 +73,24 @@ async fn a_delete_after_a_copy_loses_no_write() -> Result<(), Error> {
     assert_eq!(error_code(tool.query_drop("DELETE FROM t WHERE id < 100").await), Some(NEEDS_ANSWER));
     assert_says(&deploy.exit(1), &["copied-meanwhile"]);
     assert_eq!(value(&sandbox, "SELECT v FROM gap_archive.t WHERE id = 1").await?, "7");
+    Ok(())
+}
+
+/// A sum of CRC32 is the same before and after this exchange.
+async fn a_checksum_notices_a_flag_that_has_moved() -> Result<(), Error> {
+    let sandbox = shared().await;
+    loaded(
+        &sandbox,
+        "gap_flag",
+        "CREATE TABLE t (id INT PRIMARY KEY, flag TINYINT); INSERT INTO t SELECT seq, seq = 61 FROM seq_1_to_300",
+    )
+    .await;
+    let deploy = Deploy::start(&sandbox, "gap_flag", &["--accept", "data-loss"]);
+    let mut tool = deploy
+        .session(&["ALTER TABLE t ADD n INT", "SELECT id, flag FROM t", "UPDATE t SET n = 1 WHERE id = 61"])
+        .await;
+    sandbox.nodes()[1].execute_in("gap_flag", "UPDATE t SET flag = (id = 238)").await?;
+    assert_eq!(error_code(tool.query_drop("ALTER TABLE t DROP flag").await), Some(NEEDS_ANSWER));
+    assert_says(&deploy.exit(1), &["Clients have written"]);
     Ok(())
 }

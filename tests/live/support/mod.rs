@@ -141,7 +141,7 @@ impl Ran {
         let (_, next) = said.rsplit_once("Next: ").unwrap_or_else(|| panic!("there is no next command: {said}"));
         let is_outside_quotes = |end: &usize| next[..*end].replace(r"'\''", "").matches('\'').count().is_multiple_of(2);
         let end = next.match_indices('\n').map(|(at, _)| at).find(is_outside_quotes).unwrap_or(next.len());
-        next[..end].split("   (").next().unwrap().to_owned()
+        next[..end].to_owned()
     }
 
     /// Pastes that command into a shell, as a person would.

@@ -26,7 +26,7 @@ pub(super) const DRY_RUN_MESSAGE: &str = "This was a dry run: nothing was change
 /// Plans a migration, runs it, and verifies that the nodes agree.
 ///
 /// Asks before it begins. Without a terminal to ask on, it does what destroys no data, and refuses the rest unless
-/// --yes or --accept data-loss is given. A DELETE is not refused; see `confirm_delete_all`.
+/// --yes or --accept data-loss is given. That holds for a DELETE without a condition too.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:

@@ -118,7 +118,7 @@ impl<'a> Stages<'a> {
         Ok(())
     }
 
-    /// The warnings of an untested server, and of a DELETE of all rows about which nobody is asked.
+    /// The warning of an untested server.
     fn warnings_of(&self, plan: &Plan) -> Vec<Finding> {
         let mut warnings = Vec::new();
         if plan.dialect().version.is_untested() {
@@ -129,13 +129,6 @@ impl<'a> Stages<'a> {
                 report::plan::untested_version_note(plan),
                 advice,
             ));
-        }
-        if !self.can_ask_at_terminal() && !self.options.consent.yes && !plan.accepts(DATA_LOSS) {
-            let advice = "With `confirm_delete_all = true` under [policy], such a DELETE needs --accept data-loss.";
-            let code = ReasonCode::DeletesRows.as_str();
-            warnings.extend(
-                plan.delete_all_losses().map(|loss| Finding::new(code, Verdict::Warned, loss.to_string(), advice)),
-            );
         }
         warnings
     }

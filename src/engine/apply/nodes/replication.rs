@@ -17,7 +17,7 @@ use crate::cluster::sql_threads::{self, SqlThread};
 use crate::cluster::{ClusterError, Session};
 use crate::engine::runtime::signals::Stop;
 use crate::engine::runtime::wait::Wait;
-use crate::plan::check::REPLICATION_STOPS;
+use crate::plan::check::{REPLICATION_STOPS, STOP_THREADS_YOURSELF};
 
 /// The time that a thread gets to fail on the first rows that meet the new schema.
 const TRIAL_TIME: Duration = Duration::from_millis(300);
@@ -64,10 +64,11 @@ impl Nodes {
             if !self.must_ask(REPLICATION_STOPS) || self.mode.must_go_on && !is_lasting {
                 tracing::info!("Replication into {name} may go on during this DDL. {error}");
             } else if is_lasting {
+                let advice = if error.is_denied() { STOP_THREADS_YOURSELF } else { "" };
                 return Err(ClusterError::WouldHang(format!(
                     "Node {name} replicates from another server, and DDL can make it lose a transaction. Its SQL thread \
-                     could not be stopped. {error} Run STOP SLAVE SQL_THREAD there for the time of the change."
-                )));
+                     could not be stopped. {error} {advice}"
+                ).trim_end().to_owned()));
             } else {
                 return Err(error);
             }
@@ -85,7 +86,7 @@ impl Nodes {
                 self.journal_stopped_threads().await?;
                 let what = format!("the SQL thread of {} to finish its transaction", thread.node);
                 let (mut wait, sql) = (self.wait_for(what, STOP_LIMIT).announced(), thread.stop_sql());
-                let mut stop = pin!(self.observer(node).await?.query(&sql));
+                let mut stop = pin!(self.observer(node).await?.execute(&sql, None));
                 loop {
                     tokio::select! {
                         stopped = &mut stop => break stopped,

@@ -3,6 +3,7 @@
 //! They are in a domain that only this program uses. A number in the cluster's own domain would stop a node that has
 //! `gtid_strict_mode`, and numbers of each node's own would tie a replica to its node.
 
+use crate::engine::runtime::replicas::FIRST_OWN_DOMAIN;
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::{ClusterError, Session};
@@ -49,9 +50,8 @@ impl Reserved {
 /// Derives a large GTID domain id from the cluster's UUID. Clusters that replicate to each other must not share one, and people
 /// choose small numbers.
 pub(crate) fn domain(cluster_uuid: &str) -> u32 {
-    const FIRST: u32 = 1_000_000_000;
     let digits = cluster_uuid.get(..8).and_then(|digits| u32::from_str_radix(digits, 16).ok());
-    FIRST + digits.unwrap_or(0) % FIRST
+    FIRST_OWN_DOMAIN + digits.unwrap_or(0) % FIRST_OWN_DOMAIN
 }
 
 /// The sequence number of `domain` in a GTID position such as `0-1-57,7-1-2`; 0 if the domain is absent.

@@ -35,10 +35,8 @@ pub(crate) async fn late_checks(nodes: &Nodes, pass: CurrentPass<'_>) -> Result<
                     Err(error) if error.is_unknown_column_or_table() => continue,
                     rows => rows?,
                 };
-                if let Some(row) = rows.iter().next() {
-                    let value = row.get::<Option<String>>(0)?.unwrap_or_default();
-                    let sample = if check.shows_keys { format!(", such as ({value})") } else { String::new() };
-                    return Ok(Some((check.clone(), sample)));
+                if !rows.is_empty() {
+                    return Ok(Some((check.clone(), crate::engine::planner::samples(&rows, check.key_columns))));
                 }
             }
             session.close().await;

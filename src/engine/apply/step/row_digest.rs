@@ -12,8 +12,8 @@ pub(crate) fn row_text<'c>(columns: impl Iterator<Item = &'c Column>) -> String 
 }
 
 /// A checksum of these columns of a row. No value is copied for it, so it may be longer than `max_allowed_packet` allows.
+/// Callers add these up. CRC32 is linear, so its sum would survive some exchanges of values between rows.
 pub(crate) fn row_digest<'c>(columns: impl Iterator<Item = &'c Column>) -> String {
-    let part =
-        |column: &Column| format!(", IFNULL(CRC32({}), -1)", stored(&column.data_type, &quote_name(&column.name)));
-    format!("CRC32(CONCAT_WS(',', 0{}))", String::from_iter(columns.map(part)))
+    let part = |column: &Column| format!(", IFNULL(MD5({}), -1)", stored(&column.data_type, &quote_name(&column.name)));
+    format!("CAST(CONV(LEFT(MD5(CONCAT_WS(',', 0{})), 15), 16, 10) AS UNSIGNED)", String::from_iter(columns.map(part)))
 }

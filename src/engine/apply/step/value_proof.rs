@@ -22,7 +22,7 @@ pub(crate) fn copy_refusal(found: &str) -> Fault {
 
 /// A sentence on the `rows` that a check has found.
 pub(crate) fn describe_found_rows(check: &LateCheck, rows: &Rows) -> String {
-    format!("There are {}, such as {}. Some of them: {}", check.what, samples(rows), check.sql)
+    format!("There are {}{}. Some of them: {}", check.what, samples(rows, check.key_columns), check.sql)
 }
 
 /// How a copy differs from what ALTER TABLE would make of its table.

@@ -37,7 +37,7 @@ pub(crate) async fn at_the_end(
     // A rollback keeps its outcome, because `abort` is the way to end a run whose rows stay different.
     if state.goal != Goal::Forward && ending.outcome.is_final() || state.goal == Goal::Back {
         let exposed = if state.touched { exposed_to_streaming(cx).await } else { BTreeSet::new() };
-        let found = describe_differing_rows(cx, &exposed, Some(signals)).await;
+        let found = describe_differing_rows(cx, &exposed, signals).await;
         ending.left.extend(
             found.map(|found| format!("A client has used streaming replication under the run's triggers. {found}")),
         );
@@ -78,7 +78,16 @@ pub(crate) async fn compare_fenced_tables(cx: &mut Context<'_>) -> Result<(), An
 
 /// Compares tables that somebody made during a roll, and whose definitions have differed. A narrower column has cut its values.
 pub(crate) async fn compare_repaired_tables(cx: &mut Context<'_>, tables: &BTreeSet<TableName>) -> Result<(), Answer> {
-    let Some(found) = describe_differing_rows(cx, tables, None).await else { return Ok(()) };
+    if tables.is_empty() {
+        return Ok(());
+    }
+    let nodes = cx.nodes.all.clone();
+    let comparison = compare(cx, &nodes, tables.iter().collect(), None).await;
+    let found = match comparison.verdict() {
+        RowVerdict::Equal => return Ok(()),
+        RowVerdict::Unknown => "Its rows could not be compared: run `schema verify --rows`.".to_owned(),
+        RowVerdict::Different => differences(&comparison),
+    };
     let text = format!("A table that somebody made during the roll took rows while it differed. {found}");
     Err(Answer::Failed(Fault::new(FaultKind::Unknown, text)))
 }
@@ -110,11 +119,11 @@ async fn exposed_to_streaming(cx: &mut Context<'_>) -> BTreeSet<TableName> {
 async fn describe_differing_rows(
     cx: &mut Context<'_>,
     tables: &BTreeSet<TableName>,
-    signals: Option<&mut Signals>,
+    signals: &mut Signals,
 ) -> Option<String> {
     tables.first()?;
     let nodes = cx.nodes.all.clone();
-    let comparison = compare(cx, &nodes, tables.iter().collect(), signals).await;
+    let comparison = compare(cx, &nodes, tables.iter().collect(), Some(signals)).await;
     (comparison.verdict() == RowVerdict::Different).then(|| differences(&comparison))
 }
 

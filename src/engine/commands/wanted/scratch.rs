@@ -40,6 +40,11 @@ impl Scratch {
                 opened => return Ok(opened?),
             }
         }
+        // Such a command runs nothing afterwards, so no run needs these signals.
+        if cluster.is_none_or(|(connector, _)| connector.is_read_only()) {
+            crate::sandbox::down_all_on_signal()
+                .map_err(|error| Failure::unobservable(format!("Signals cannot be caught: {error}.")))?;
+        }
         let server = throwaway_server("diff", cluster).await?;
         let connector =
             Connector::open(&Settings::load(Some(&server.schema_toml()), &ConnectionArgs::default())?).await?;

@@ -4,7 +4,7 @@ use super::filters::sample_discard_names;
 use super::{Audience, find_audience};
 use crate::cluster::Connector;
 use crate::ddl::ast::Kind;
-use crate::plan::check::{Finding, Verdict};
+use crate::plan::check::{Finding, NOT_IN_BINLOG, Verdict};
 use crate::plan::{Plan, PlannedStatement, WRITE_STALL};
 use crate::reason_code::ReasonCode;
 
@@ -15,11 +15,15 @@ const NAME_REPLICA_ADVICE: &str =
 /// `named` are the addresses of `--replica`.
 pub(crate) async fn on_readers(plan: &Plan, named: &[String], connector: &Connector) -> Vec<Finding> {
     let swaps = plan.passes.iter().any(|pass| pass.method.swaps());
-    if !swaps && !plan.statements.iter().any(|it| has_connected_tables(it) || it.drops_node_by_node()) {
+    let has_own_domain = swaps || plan.rolls();
+    if !has_own_domain && !plan.statements.iter().any(|it| has_connected_tables(it) || it.drops_node_by_node()) {
         return Vec::new();
     }
     let audience = Box::pin(find_audience(connector, named)).await;
     let mut found = if swaps { audience.on_copies(plan) } else { Vec::new() };
+    if has_own_domain {
+        found.extend(audience.on_domain_filters(plan));
+    }
     for statement in &plan.statements {
         let is_swap = statement.effect.kind == Kind::TruncateTable
             && (statement.drops_node_by_node() || has_connected_tables(statement));
@@ -84,6 +88,21 @@ impl Audience {
             found.push(Finding::new(CHECK, Verdict::Warned, saw, advice));
         }
         found
+    }
+
+    /// What runs node by node is logged in a GTID domain of its own.
+    fn on_domain_filters(&self, plan: &Plan) -> impl Iterator<Item = Finding> {
+        let verdict = if plan.accepts(NOT_IN_BINLOG) { Verdict::Warned } else { Verdict::Failed };
+        self.reached.iter().filter(|replica| replica.skips_own_domain()).map(move |replica| {
+            let saw = format!(
+                "The replica {} has DO_DOMAIN_IDS, so it would skip this change without an error.",
+                replica.server.name
+            );
+            let advice = format!(
+                "Use IGNORE_DOMAIN_IDS there instead. Or add --accept {NOT_IN_BINLOG}, and make the change there by hand."
+            );
+            Finding::new(CHECK, verdict, saw, advice)
+        })
     }
 
     fn on_large_drop(&self, statement: &PlannedStatement) -> Vec<Finding> {

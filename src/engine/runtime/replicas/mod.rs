@@ -9,6 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::cluster::{ClusterError, Connector, Node, Rows, Session};
 
 const STATUS: &str = "SHOW ALL SLAVES STATUS";
+/// The lowest GTID domain in which a run logs what it does node by node.
+pub(crate) const FIRST_OWN_DOMAIN: u32 = 1_000_000_000;
 
 /// A file of a binary log, and an offset in it.
 pub(crate) type LogPosition = (String, u64);
@@ -55,6 +57,15 @@ impl Replica {
             }
         }
         Ok(true)
+    }
+
+    /// Whether it takes only listed GTID domains, and none of those that `schema` uses.
+    fn skips_own_domain(&self) -> bool {
+        self.status.iter().any(|source| {
+            let list = source.get::<String>("Replicate_Do_Domain_Ids").unwrap_or_default();
+            let is_own = |domain: &str| domain.trim().parse::<u32>().is_ok_and(|it| it >= FIRST_OWN_DOMAIN);
+            !list.is_empty() && !list.split(',').any(is_own)
+        })
     }
 
     /// Whether it is stopped or delayed on purpose, so that it would not catch up.

@@ -37,12 +37,20 @@ impl Sequence<'_> {
         drop_table(site, &draft).await?;
         // Today's `sql_mode` may refuse the old definition, such as the zero date that the change is to remove.
         let lenient = setup.set("sql_mode = ''");
-        let prefix = stopwords(site, &table.table).await?.as_ref().map(Stopwords::prefix).unwrap_or_default();
-        let create = prefix + &create_alike(site.writer().await?, &table.table, &draft).await?;
+        let prefix = stopwords(site, &table.table).await?.as_ref().map(Stopwords::prefix);
+        let create =
+            prefix.clone().unwrap_or_default() + &create_alike(site.writer().await?, &table.table, &draft).await?;
         if is_draft_made_locally(site).await? {
             site.on_each_node(&NodeDdl::for_all(site.node_count(), &lenient, &create)).await?;
         } else {
             site.everywhere(&lenient, &create).await?;
+        }
+        if prefix.is_some() && stopwords(site, &draft).await?.is_some_and(|made| Some(made.prefix()) != prefix) {
+            let text = format!(
+                "{} has the built-in stopwords, and a copy would get those of innodb_ft_server_stopword_table.",
+                table.table
+            );
+            return Err(Fault::of_copy(text).into());
         }
         for alter in &table.alters {
             site.everywhere(&setup.and(&self.migration_setup), alter).await?;
