@@ -41,6 +41,7 @@ pub mod wsrep_status;
 
 // Edges.
 pub mod balancer;
+mod ciphers;
 pub mod cli;
 pub mod cluster;
 pub mod config;

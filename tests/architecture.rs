@@ -14,8 +14,9 @@ const CORE: &[&str] = &[
     "report", "run", "server_error", "sql", "stored", "text", "upgrade", "usage", "verify", "wanted", "wsrep_status",
 ];
 
-/// Each ignorant of the others. All of them may read `config`'s types, `join`, `retry`, and speak through `wire`.
-const EDGES: &[&str] = &["balancer", "cluster", "config", "endpoint", "host", "join", "retry", "sandbox", "wire"];
+/// Each ignorant of the others. All of them may read `config`'s types, `ciphers`, `join`, `retry`, and speak through `wire`.
+const EDGES: &[&str] =
+    &["balancer", "ciphers", "cluster", "config", "endpoint", "host", "join", "retry", "sandbox", "wire"];
 
 /// Rooms that bring edges together. Nothing else may use them.
 const TOP: &[&str] = &["cli", "engine"];
@@ -50,7 +51,7 @@ const OUTSIDE: &[&str] = &[
     "tempfile",
     "jiff::Timestamp::now",
     "Timestamp::now",
-    "Zoned::now",
+    "ZonedDateTime::now",
     "println!",
     "eprintln!",
     "print!",
@@ -183,7 +184,7 @@ fn arrows_point_one_way() {
                 for used in rooms(&code) {
                     let edge = EDGES.contains(&used)
                         && used != *room
-                        && !(kind == "edge" && matches!(used, "config" | "join" | "retry" | "wire"));
+                        && !(kind == "edge" && matches!(used, "ciphers" | "config" | "join" | "retry" | "wire"));
                     if (edge || TOP.contains(&used)) && !excepted(&file, used) {
                         broken.push(format!("{file} ({kind}) uses {used}"));
                     }

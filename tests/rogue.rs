@@ -55,7 +55,9 @@ fn acceptor() -> TlsAcceptor {
     let file = |name: &str| Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/rogue_server").join(name);
     let certificate = CertificateDer::from_pem_file(file("cert.pem")).unwrap();
     let key = PrivateKeyDer::from_pem_file(file("key.pem")).unwrap();
-    let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
+    #[expect(deprecated, reason = "as in src/ciphers.rs")]
+    let provider = Arc::new(ring::default_provider());
+    let config = ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_no_client_auth()

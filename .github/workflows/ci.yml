@@ -15,4 +15,7 @@ jobs:
       options: --init --tmpfs /dev/shm:rw,exec,size=12g
     steps:
       - uses: actions/checkout@v4
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 26
       - run: .ci/run

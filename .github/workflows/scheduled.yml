@@ -22,6 +22,9 @@ jobs:
       CARGO_INCREMENTAL: 0
     steps:
       - uses: actions/checkout@v4
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 26
       - run: tests/run ${{ matrix.tier }}
   # MariaDB's own builds, each with the provider that it ships.
   upstream:

@@ -2,16 +2,16 @@
 
 use std::time::Duration;
 
-use ureq::tls::{Certificate, PemItem, TlsConfig, parse_pem};
+use ureq::tls::{Certificate, PemItem, TlsConfigBuilder, parse_pem};
 
-pub(super) fn agent(tls: TlsConfig, timeout: Duration) -> ureq::Agent {
+pub(super) fn agent(tls: TlsConfigBuilder, timeout: Duration) -> ureq::Agent {
     ureq::Agent::config_builder()
         .timeout_global(Some(timeout))
         // The answer's own words say more than the status.
         .http_status_as_error(false)
         // A proxy of the environment would see the administrator's password.
         .proxy(None)
-        .tls_config(tls)
+        .tls_config(tls.unversioned_rustls_crypto_provider(crate::ciphers::provider()).build())
         .build()
         .into()
 }

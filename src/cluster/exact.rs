@@ -26,6 +26,11 @@ pub(crate) async fn exact_snapshot(session: &mut Session, scope: &Scope) -> Resu
     for (object, definition) in &mut seen.objects {
         let (ObjectKind::Table, Definition::Known { sql, .. }) = (object.kind, &mut *definition) else { continue };
         match exact_table(session, &TableName::new(&object.database, &object.name), sql).await {
+            // `geometry_columns.srid` is a SMALLINT, to which the server cuts a larger number.
+            Ok(exact) if exact.contains(" REF_SYSTEM_ID=32767") => {
+                let why = "it has a REF_SYSTEM_ID of 32767 or more, whose number the server does not show".to_owned();
+                *definition = Definition::Unreadable(Unseen { why, grant: None });
+            }
             Ok(exact) => *sql = exact,
             Err(ClusterError::Server { message, .. }) => {
                 *definition = Definition::Unreadable(Unseen { why: message, grant: None });

@@ -139,6 +139,7 @@ pub(super) struct Policy {
     pub(super) verify_rows: Option<Text>,
     pub(super) confirm_delete_all: Option<bool>,
     pub(super) confirm_large_write_set: Option<bool>,
+    pub(super) accept: Option<Vec<Text>>,
     pub(super) window: Option<Text>,
     pub(super) max_replica_lag: Option<Text>,
 }

@@ -26,6 +26,8 @@ pub struct Draft {
     pub min_serving: Option<usize>,
     /// `move_pools`, where the earlier file has it.
     pub move_pools: bool,
+    /// The lasting answers.
+    pub accept: Vec<String>,
 }
 
 /// A `[[balancer]]`.
@@ -83,7 +85,9 @@ impl Draft {
                 context: one.get("context").and_then(word),
             })
         };
+        let accept = file.get("policy").and_then(|policy| policy.get("accept")?.as_array());
         Some(Self {
+            accept: accept.into_iter().flatten().filter_map(word).collect(),
             nodes: nodes.collect::<Option<_>>()?,
             cluster: keys.collect(),
             balancers: balancers.map(balancer).collect::<Option<_>>()?,
@@ -99,6 +103,7 @@ impl Draft {
             self.cluster = before.cluster;
         }
         self.move_pools |= before.move_pools;
+        self.accept = before.accept;
         let known = |one: &DraftBalancer| before.balancers.iter().any(|old| old.address == one.address);
         self.balancers.retain(|one| !known(one));
         self.balancers.splice(0..0, before.balancers);
@@ -158,7 +163,10 @@ impl Draft {
             }
         }
         let min_serving = self.min_serving.map(|nodes| format!("min_serving = {nodes}\n"));
-        let policy = min_serving.unwrap_or_default() + if self.move_pools { MOVE_POOLS } else { "" };
+        let mut policy = min_serving.unwrap_or_default() + if self.move_pools { MOVE_POOLS } else { "" };
+        if !self.accept.is_empty() {
+            let _ = writeln!(policy, "accept = {:?}", self.accept);
+        }
         if !policy.is_empty() {
             let _ = write!(body, "\n[policy]\n{policy}");
         }
@@ -213,6 +221,7 @@ mod tests {
         let draft = Draft {
             nodes: vec![node("n\"1", "10.0.0.1:3307"), node("n2", "unix:/run/a b.sock")],
             cluster: vec![("user".into(), "o'neil".into())],
+            accept: Vec::new(),
             balancers: vec![
                 DraftBalancer {
                     kind: "haproxy".into(),

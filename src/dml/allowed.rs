@@ -5,8 +5,9 @@
 
 use sqlparser::ast::{
     self, BinaryOperator as Op, CastKind, Distinct, Expr, FunctionArg, FunctionArgExpr, FunctionArgumentClause,
-    FunctionArgumentList, FunctionArguments, GroupByExpr, Ident, JoinConstraint, OnInsert, OrderByExpr, OrderByKind,
-    Query, SearchModifier, Select, SelectFlavor, SelectItem, SetExpr, Statement, TableFactor, UnaryOperator,
+    FunctionArgumentList, FunctionArguments, GroupByExpr, Ident, InTarget, JoinConstraint, OnInsert, OrderByExpr,
+    OrderByKind, Query, SearchModifier, Select, SelectFlavor, SelectItem, SetExpr, Statement, TableFactor,
+    UnaryOperator,
 };
 
 use super::parser::{Name, name};
@@ -144,6 +145,7 @@ impl<'t> Walk<'t> {
                 }
                 JoinConstraint::Natural => self.note_column_read(None, None, false),
                 JoinConstraint::None => {}
+                JoinConstraint::UsingAlias(..) => return Err(UNKNOWN_CONSTRUCT),
             }
         }
         Ok(())
@@ -155,7 +157,8 @@ impl<'t> Walk<'t> {
                 name: _,
                 alias: _,
                 partitions: _,
-                index_hints: _,
+                index_directives: _,
+                inheritance: None,
                 with_hints,
                 args: None,
                 version: None,
@@ -343,7 +346,9 @@ impl<'t> Walk<'t> {
                 self.all_exprs([&**expr, pattern].into_iter().chain(escape_char.as_deref()))?;
             }
             Expr::Between { expr, low, high, negated: _ } => self.all_exprs([&**expr, low, high])?,
-            Expr::InList { expr, list, negated: _ } => self.all_exprs(list.iter().chain([&**expr]))?,
+            Expr::In { expr, target: InTarget::List(list), negated: _, global: false } => {
+                self.all_exprs(list.iter().chain([&**expr]))?
+            }
             Expr::Tuple(list) => self.all_exprs(list)?,
             Expr::Substring { expr, substring_from, substring_for, special: _, shorthand: _ } => {
                 self.all_exprs(
@@ -363,7 +368,7 @@ impl<'t> Walk<'t> {
                 self.found.has_semi_join |= self.place == StatementPart::Condition;
                 self.within(StatementPart::Condition, |walk| walk.query(subquery))?;
             }
-            Expr::InSubquery { expr, subquery, negated: _ } => {
+            Expr::In { expr, target: InTarget::Subquery(subquery), negated: _, global: false } => {
                 self.expr(expr)?;
                 self.set_of_rows(subquery)?;
             }

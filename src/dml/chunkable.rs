@@ -154,6 +154,8 @@ fn plain_update(update: &Update) -> Result<(), WhyNotDivisible> {
         from: None,
         output: None,
         or: None,
+        on_cluster: None,
+        settings: None,
     } = update
     else {
         return Err(UNKNOWN_CONSTRUCT);
@@ -177,6 +179,8 @@ fn plain_delete(delete: &Delete) -> Result<(), WhyNotDivisible> {
         limit,
         returning,
         output: None,
+        on_cluster: None,
+        settings: None,
     } = delete
     else {
         return Err(UNKNOWN_CONSTRUCT);

@@ -1,7 +1,7 @@
 //! The lists of UPDATEs whose trial need not change every row: those that fail on their first row or on none, and those whose
 //! failing rows a condition can find. Triggers are the caller's concern.
 
-use sqlparser::ast::{BinaryOperator, Expr, Statement, UnaryOperator, Value};
+use sqlparser::ast::{BinaryOperator, Expr, InTarget, Statement, UnaryOperator, Value};
 
 use super::clauses::condition_place;
 use super::parser::{column_of, name, targets};
@@ -94,7 +94,7 @@ fn converts_nothing(condition: &Expr, table: &Table) -> bool {
         Expr::IsNull(stored) | Expr::IsNotNull(stored) => column(stored, table).is_some(),
         Expr::BinaryOp { left, op: Eq | NotEq | Lt | LtEq | Gt | GtEq, right } => compares(left, right),
         Expr::Between { expr, low, high, .. } => compares(expr, low) && compares(expr, high),
-        Expr::InList { expr, list, .. } => list.iter().all(|given| compares(expr, given)),
+        Expr::In { expr, target: InTarget::List(list), .. } => list.iter().all(|given| compares(expr, given)),
         _ => false,
     }
 }

@@ -4,10 +4,12 @@
 use std::ops::ControlFlow;
 
 use sqlparser::ast::{
-    BinaryOperator, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, JoinConstraint, Value, visit_expressions,
+    BinaryOperator, CaseWhen, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, InTarget, JoinConstraint, Value,
+    visit_expressions,
 };
 
 use super::parser::{name, targets};
+use super::selection::Constant;
 use super::tree::{Tree, conjuncts};
 use crate::ddl::model::same_name;
 use crate::sql::{Dialect, Function};
@@ -15,7 +17,7 @@ use crate::sql::{Dialect, Function};
 /// Functions of one argument that change nothing the second time, also inside each other.
 const NORMALIZING: [&str; 6] = ["LCASE", "LOWER", "LTRIM", "RTRIM", "UCASE", "UPPER"];
 /// Functions that change nothing the second time if their first argument is the column itself, and the others stay as they are.
-const LIMITING: [&str; 9] = ["ABS", "COALESCE", "GREATEST", "IFNULL", "LEAST", "LEFT", "NULLIF", "RIGHT", "ROUND"];
+const LIMITING: [&str; 8] = ["ABS", "COALESCE", "GREATEST", "IFNULL", "LEAST", "LEFT", "RIGHT", "ROUND"];
 
 /// `is_changed` knows the columns of the updated table that the statement changes, also without naming them.
 /// `shown` qualifies them, where the statement has several tables.
@@ -78,31 +80,62 @@ impl Update<'_> {
 
     /// Whether a condition can only take rows out of the join, and cannot give a row another partner.
     fn only_filters(&self, condition: &Expr) -> bool {
+        let is_constant = |expr: &Expr| matches!(expr, Expr::Value(_));
+        let is_name = |expr: &Expr| matches!(expr, Expr::Identifier(_) | Expr::CompoundIdentifier(_));
+        let is_about_own_row = |expr: &Expr| !has_part(expr, |part| is_name(part) && !self.reads_change(part));
         match condition {
             Expr::Nested(inner) => self.only_filters(inner),
             Expr::BinaryOp { left, op: BinaryOperator::Or, right } => {
                 self.only_filters(left) && self.only_filters(right)
             }
-            Expr::IsNull(_) | Expr::IsNotNull(_) | Expr::BinaryOp { op: BinaryOperator::NotEq, .. } => true,
-            Expr::BinaryOp { right, .. } if matches!(**right, Expr::Value(_)) => true,
-            Expr::InList { list, .. } if list.iter().all(|it| matches!(it, Expr::Value(_))) => true,
+            Expr::BinaryOp { op: BinaryOperator::NotEq, .. } => true,
+            Expr::IsNull(tested) | Expr::IsNotNull(tested) if is_about_own_row(tested) => true,
+            Expr::BinaryOp { left, right, .. } if is_constant(right) && is_about_own_row(left) => true,
+            Expr::In { expr, target: InTarget::List(list), .. }
+                if list.iter().all(is_constant) && is_about_own_row(expr) =>
+            {
+                true
+            }
             _ => !self.reads_change(condition),
         }
     }
 
     /// Whether a value brings `column` into a form that it then keeps.
     fn normalizes(&self, value: &Expr, column: &str) -> bool {
-        let Some((function, arguments)) = call(value) else { return self.is_trimmed_or_folded(value, column) };
-        match arguments.as_slice() {
-            [own, from, to] if function == "REPLACE" => {
-                self.is_column(own, column)
-                    && text(from).zip(text(to)).is_some_and(|(from, to)| is_gone_for_good(from, to))
+        let is_own = |expr: &Expr| self.is_column(expr, column);
+        let are_stable = |rest: &[&Expr]| !rest.iter().any(|it| self.reads_change(it));
+        // An index would name another element once the first has gone.
+        let is_member = |path: &&Expr| text(path).is_some_and(|path| !path.contains('['));
+        match (value, call(value).as_ref().map(|(function, arguments)| (function.as_str(), arguments.as_slice()))) {
+            (Expr::BinaryOp { left, op: BinaryOperator::BitwiseOr | BinaryOperator::BitwiseAnd, right }, _) => {
+                is_own(left) && are_stable(&[right])
             }
-            [own, rest @ ..] if LIMITING.contains(&function.as_str()) => {
-                self.is_column(own, column) && !rest.iter().any(|it| self.reads_change(it))
+            (Expr::Case { operand, conditions, else_result: Some(kept), .. }, _) if is_own(kept) => {
+                match (operand, conditions.as_slice()) {
+                    (None, [only]) => self.replaces_once(&only.condition, &only.result, column),
+                    (Some(operand), _) => is_own(operand) && maps_once(conditions),
+                    _ => false,
+                }
             }
+            (_, Some(("IF", [condition, one, other]))) => [(one, other), (other, one)]
+                .iter()
+                .any(|(kept, new)| is_own(kept) && self.replaces_once(condition, new, column)),
+            (_, Some(("REPLACE", [own, from, to]))) => {
+                is_own(own) && text(from).zip(text(to)).is_some_and(|(from, to)| is_gone_for_good(from, to))
+            }
+            (_, Some(("JSON_SET", [own, path, new]))) => is_own(own) && is_member(path) && are_stable(&[new]),
+            (_, Some(("JSON_REMOVE", [own, paths @ ..]))) => is_own(own) && paths.iter().all(is_member),
+            (_, Some(("NULLIF", [first, second]))) => self.is_trimmed_or_folded(first, column) && are_stable(&[second]),
+            (_, Some((function, [own, rest @ ..]))) if LIMITING.contains(&function) => is_own(own) && are_stable(rest),
             _ => self.is_trimmed_or_folded(value, column),
         }
+    }
+
+    /// Whether a choice between `column` itself and a `new` value ends the same the second time.
+    fn replaces_once(&self, condition: &Expr, new: &Expr, column: &str) -> bool {
+        let is_other_change =
+            |part: &Expr| self.own_column(part).is_some_and(self.is_changed) && !self.is_column(part, column);
+        !has_part(condition, is_other_change) && !self.reads_change(new)
     }
 
     fn is_trimmed_or_folded(&self, value: &Expr, column: &str) -> bool {
@@ -117,6 +150,13 @@ impl Update<'_> {
             _ => self.is_column(value, column),
         }
     }
+}
+
+/// Whether no result of a CASE is among the values that it replaces.
+fn maps_once(branches: &[CaseWhen]) -> bool {
+    let constants = |it: &CaseWhen| Constant::of(&it.condition).zip(Constant::of(&it.result));
+    let pairs: Option<Vec<_>> = branches.iter().map(constants).collect();
+    pairs.is_some_and(|pairs| pairs.iter().all(|(old, _)| pairs.iter().all(|(_, new)| old.differs_from(new))))
 }
 
 /// Whether no `from` can be left, or come about, where each has been replaced by `to`.
@@ -172,6 +212,15 @@ mod tests {
             ("t SET a = REPLACE(a, 'http://', 'https://')", true),
             ("t JOIN u ON u.id = t.b SET t.a = u.a WHERE t.a IS NULL OR t.a <> u.a", true),
             ("u JOIN t ON u.id = t.b SET t.a = u.a", true),
+            ("t SET a = NULLIF(TRIM(a), ''), c = c | 4", true),
+            ("t SET a = IF(a IS NULL, '', a)", true),
+            ("t SET a = CASE a WHEN 'new' THEN 'open' WHEN 'old' THEN 'done' ELSE a END", true),
+            ("t SET a = JSON_SET(a, '$.b.c', b), c = JSON_REMOVE(c, '$.x', '$.y')", true),
+            ("t SET a = CASE a WHEN 1 THEN 2 WHEN 2 THEN 3 ELSE a END", false),
+            ("t SET a = IF(c, 0, a), c = 1", false),
+            ("t SET a = IF(a > 0, a - 1, a)", false),
+            ("t SET a = JSON_REMOVE(a, '$[0]')", false),
+            ("t JOIN u ON u.id - t.a = 0 SET t.a = u.id + 1", false),
             ("t SET a = a * 100", false),
             ("t SET a = a * 100, c = 1 WHERE c IS NULL", false),
             ("t SET a = c, c = b", false),

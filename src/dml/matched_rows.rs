@@ -1,6 +1,6 @@
 //! Queries about the rows that a row change is going to touch: how many they are, how long, and whether their order matters.
 
-use sqlparser::ast::{Expr, Query, SelectItem};
+use sqlparser::ast::{Expr, InTarget, Query, SelectItem};
 
 use super::clauses::Clauses;
 use super::parser::column_of;
@@ -123,7 +123,7 @@ pub(crate) fn deletes_only_listed(sql: &str, dialect: Dialect, list: &Table) -> 
         })
     };
     let demands_it = |condition: &Expr| match condition {
-        Expr::InSubquery { subquery, negated: false, .. } => selects_all(subquery),
+        Expr::In { target: InTarget::Subquery(subquery), negated: false, .. } => selects_all(subquery),
         Expr::Exists { subquery, negated: false } => subquery
             .body
             .as_select()

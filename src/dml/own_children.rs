@@ -3,7 +3,7 @@
 //!
 //! No trigger and no second foreign key may reach that table. The callers see to that.
 
-use sqlparser::ast::{Expr, Query, Select, SelectItem};
+use sqlparser::ast::{Expr, InTarget, Query, Select, SelectItem};
 
 use super::parser::column_of;
 use super::self_reads::plain_select;
@@ -67,7 +67,7 @@ impl Family<'_> {
                 usize::from(self.select_on_child(subquery).is_some_and(by_key))
             }
             // A NULL that SET NULL leaves would change the result for all other rows.
-            Expr::InSubquery { expr, subquery, .. }
+            Expr::In { expr, target: InTarget::Subquery(subquery), .. }
                 if self.key.on_delete == ReferentialAction::Cascade && self.key.columns.len() == 1 =>
             {
                 let Some((select, inner)) = self.select_on_child(subquery) else { return 0 };

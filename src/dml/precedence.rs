@@ -81,8 +81,9 @@ impl dialect::Dialect for MariaDb {
     as_mysql!(
         require_interval_qualifier supports_bitwise_shift_operators supports_cross_join_constraint
         supports_data_type_signed_suffix supports_double_ampersand_operator supports_group_by_with_modifier
-        supports_insert_set supports_left_associative_joins_without_parens supports_limit_comma supports_match_against
-        supports_numeric_prefix supports_select_modifiers supports_string_literal_concatenation supports_table_hints
+        supports_insert_set supports_left_associative_joins_without_parens supports_limit_comma
+        supports_literal_prefix_in_qualified_name supports_match_against supports_numeric_prefix supports_select_modifiers
+        supports_singular_value_keyword supports_string_literal_concatenation supports_table_hints supports_table_partitions
         supports_update_order_by
     );
 

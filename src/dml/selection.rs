@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::discriminant;
+use std::ops::ControlFlow;
 
-use sqlparser::ast::{BinaryOperator, Expr, Value};
+use sqlparser::ast::{BinaryOperator, Expr, Ident, InTarget, Value, visit_expressions_mut};
 
 use super::parser::{column_of, name, targets};
 use super::tree::{Tree, conjuncts};
@@ -11,8 +12,8 @@ use crate::sql::Dialect;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Selection {
-    /// The whole WHERE, as the parser prints it.
-    condition: Option<String>,
+    /// The parts of the WHERE between its ANDs, each in [one spelling](spelled_alike).
+    conditions: BTreeSet<String>,
     /// The columns that the WHERE compares with constants, in lower case, each with the values that match.
     matches: BTreeMap<String, BTreeSet<Constant>>,
     /// The columns that an UPDATE sets, each with its value if that is a constant.
@@ -21,7 +22,7 @@ pub(crate) struct Selection {
 
 /// A constant in a form in which no collation takes two different ones for equal.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Constant {
+pub(super) enum Constant {
     Null,
     Integer(i64),
     /// An integer in quotes.
@@ -31,7 +32,7 @@ enum Constant {
 }
 
 impl Constant {
-    fn of(expr: &Expr) -> Option<Self> {
+    pub(super) fn of(expr: &Expr) -> Option<Self> {
         let Expr::Value(it) = expr else { return None };
         let is_word = |text: &str| {
             !text.starts_with(|first: char| first.is_ascii_digit())
@@ -49,7 +50,7 @@ impl Constant {
 
     /// Whether a comparison with this constant fails on a column that has matched, or was given, the `other`. Constants of two
     /// kinds can be equal: in an ENUM, or where the server reads a word as 0.
-    fn differs_from(&self, other: &Self) -> bool {
+    pub(super) fn differs_from(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Digits(number), Self::Word(_)) => *number != 0,
             _ if *self == Self::Null || *other == Self::Null => self != other,
@@ -70,7 +71,7 @@ impl Selection {
                 Expr::BinaryOp { left, op: BinaryOperator::Eq, right } => {
                     (left, BTreeSet::from([Constant::of(right)?]))
                 }
-                Expr::InList { expr, list, negated: false } => {
+                Expr::In { expr, target: InTarget::List(list), negated: false, .. } => {
                     (expr, list.iter().map(Constant::of).collect::<Option<_>>()?)
                 }
                 _ => return None,
@@ -81,14 +82,14 @@ impl Selection {
             targets(assignment).iter().map(|column| (name(column).1.to_lowercase(), Constant::of(&assignment.value)))
         });
         Some(Self {
-            condition: tree.condition().map(ToString::to_string),
+            conditions: tree.condition().into_iter().flat_map(conjuncts).map(|it| spelled_alike(it, table)).collect(),
             matches: tree.condition().into_iter().flat_map(conjuncts).filter_map(comparison).collect(),
             stores: stores.collect(),
         })
     }
 
     pub(crate) fn has_same_condition(&self, other: &Self) -> bool {
-        self.condition == other.condition
+        self.conditions == other.conditions
     }
 
     /// Whether a `later` statement takes no row that this one takes, neither as it was nor as this one leaves it.
@@ -99,6 +100,21 @@ impl Selection {
                 && self.stores.get(column).is_none_or(|stored| stored.as_ref().is_some_and(is_unwanted))
         })
     }
+}
+
+/// A condition with the columns of `table` in lower case and unqualified. In a subquery that could name another column.
+fn spelled_alike(condition: &Expr, table: &str) -> String {
+    let mut plain = condition.clone();
+    let walked = visit_expressions_mut(&mut plain, |part| {
+        if matches!(part, Expr::Subquery(_) | Expr::Exists { .. } | Expr::In { target: InTarget::Subquery(_), .. }) {
+            return ControlFlow::Break(());
+        }
+        if let Some(column) = column_of(part, table) {
+            *part = Expr::Identifier(Ident::with_quote('`', column.to_lowercase()));
+        }
+        ControlFlow::Continue(())
+    });
+    if walked.is_break() { condition } else { &plain }.to_string()
 }
 
 #[cfg(test)]
@@ -138,6 +154,7 @@ mod tests {
     fn conditions_are_the_same_whatever_their_layout() {
         let copied = selection("INSERT INTO u SELECT * FROM t WHERE day<'2020' /* old */ and n");
         assert!(copied.has_same_condition(&selection("DELETE FROM t WHERE day < '2020'\nAND n")));
+        assert!(copied.has_same_condition(&selection("DELETE s FROM t AS s WHERE (s.`N` AND `Day` < '2020')")));
         assert!(!copied.has_same_condition(&selection("DELETE FROM t WHERE day < '2020'")));
     }
 }

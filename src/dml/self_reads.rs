@@ -4,7 +4,7 @@
 //! The table must have no triggers either. The callers see to that, because the schema model does not know them.
 
 use sqlparser::ast::{
-    Expr, GroupByExpr, JoinConstraint, Query, Select, SelectItem, SelectItemQualifiedWildcardKind, Statement,
+    Expr, GroupByExpr, InTarget, JoinConstraint, Query, Select, SelectItem, SelectItemQualifiedWildcardKind, Statement,
     UnaryOperator,
 };
 
@@ -124,14 +124,14 @@ fn lookup_column_pairs(condition: &Expr, target: &Name, outer: &str) -> Option<V
         Expr::Nested(inner) | Expr::UnaryOp { op: UnaryOperator::Not, expr: inner } => {
             return lookup_column_pairs(inner, target, outer);
         }
-        Expr::Exists { subquery, .. } | Expr::InSubquery { subquery, .. } => subquery,
+        Expr::Exists { subquery, .. } | Expr::In { target: InTarget::Subquery(subquery), .. } => subquery,
         _ => return None,
     };
     let select = plain_select(subquery)?;
     let [only] = FromList::of(&select.from).all[..] else { return None };
     let inner =
         only.alias_or_name().filter(|inner| only.table().as_ref() == Some(target) && !same_name(inner, outer))?;
-    if let Expr::InSubquery { expr, .. } = condition {
+    if let Expr::In { expr, .. } = condition {
         let [SelectItem::UnnamedExpr(selected)] = select.projection.as_slice() else { return None };
         return Some(vec![(column_of(expr, outer)?.to_owned(), column_of(selected, inner)?.to_owned())]);
     }

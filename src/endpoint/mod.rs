@@ -129,7 +129,7 @@ pub enum Weighing {
     /// The size of a table; `None` if the node has none of that name.
     Size(TableName, oneshot::Sender<Option<TableSize>>),
     /// How many rows InnoDB has counted for the open transaction of the session with this number.
-    Rows(u32, oneshot::Sender<u64>),
+    Rows(u32, oneshot::Sender<Option<u64>>),
     /// A commit stalls the cluster. An error forbids it.
     Stall(Stall, oneshot::Sender<Reply>),
 }

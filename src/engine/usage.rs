@@ -35,6 +35,8 @@ pub(super) struct Digests {
     pub(super) seen: Vec<(String, Seen)>,
     pub(super) places: Vec<QuerySource>,
     pub(super) blind: Vec<Blind>,
+    /// Each node has recorded every kind of query that it has run.
+    pub(super) is_complete: bool,
 }
 
 /// Finds the objects and recent queries that use a table, column or index. `read` reports the bytes read of each log file.
@@ -238,10 +240,11 @@ pub(super) fn needles(wanted: &[Wanted]) -> Vec<String> {
 pub(super) async fn digests(connector: &Connector, settings: &Settings, names: &[String]) -> Digests {
     let mut all = Digests::default();
     let nodes = connector.observe_all(async |session| read_node_digests(session, names).await).await;
+    all.is_complete = nodes.iter().all(is_complete);
     for (node, seen) in connector.nodes().iter().zip(nodes) {
         let source = format!("performance_schema on {}", node.name);
         match seen {
-            Ok(Some((place, cut, seen))) => {
+            Ok(Some(OfNode { place, cut, seen, .. })) => {
                 all.seen.extend(seen.into_iter().map(|seen| (source.clone(), seen)));
                 all.places.push(QuerySource { source: source.clone(), ..place });
                 if cut > 0 {
@@ -279,7 +282,23 @@ fn blind(source: impl Into<String>, why: impl ToString, next: &str) -> Blind {
     Blind { source: source.into(), why: why.to_string(), next: next.to_owned() }
 }
 
-type OfNode = (QuerySource, u64, Vec<Seen>);
+/// Whether each node records every kind of query that it runs.
+pub(crate) async fn shows_all_queries(connector: &Connector) -> bool {
+    connector.observe_all(async |session| read_node_digests(session, &[]).await).await.iter().all(is_complete)
+}
+
+fn is_complete(seen: &Result<Option<OfNode>, ClusterError>) -> bool {
+    matches!(seen, Ok(Some(OfNode { has_overflowed: false, .. })))
+}
+
+struct OfNode {
+    place: QuerySource,
+    /// How many queries are cut or missing.
+    cut: u64,
+    /// The server's table of digests is full, and takes no new query.
+    has_overflowed: bool,
+    seen: Vec<Seen>,
+}
 
 async fn read_node_digests(session: &mut Session, names: &[String]) -> Result<Option<OfNode>, ClusterError> {
     const TABLE: &str = "performance_schema.events_statements_summary_by_digest";
@@ -289,24 +308,23 @@ async fn read_node_digests(session: &mut Session, names: &[String]) -> Result<Op
     let held = session
         .query(&format!(
             "SELECT CAST(UNIX_TIMESTAMP(MIN(first_seen)) AS SIGNED), COUNT(*), \
-             COALESCE(SUM(digest_text IS NULL OR digest_text LIKE '%...'), 0) FROM {TABLE}"
+             COALESCE(SUM(digest_text IS NULL OR digest_text LIKE '%...'), 0), COUNT(*) = 0 OR COUNT(digest) < COUNT(*) FROM {TABLE}"
         ))
         .await?;
     let Some(row) = held.first() else { return Ok(None) };
-    let (since, queries, cut) = (row.get(0)?, row.get(1)?, row.get(2)?);
-    let any: Vec<String> =
-        names.iter().map(|name| format!("LOCATE({}, LOWER(digest_text)) > 0", quote_text(name))).collect();
+    let (since, queries, cut, has_overflowed) = (row.get(0)?, row.get(1)?, row.get(2)?, row.get(3)?);
+    let any: String =
+        names.iter().map(|name| format!(" OR LOCATE({}, LOWER(digest_text)) > 0", quote_text(name))).collect();
     let rows = session
         .query(&format!(
-            "SELECT schema_name, digest_text, count_star, CAST(UNIX_TIMESTAMP(last_seen) AS SIGNED) FROM {TABLE} WHERE {}",
-            any.join(" OR ")
+            "SELECT schema_name, digest_text, count_star, CAST(UNIX_TIMESTAMP(last_seen) AS SIGNED) FROM {TABLE} WHERE FALSE{any}"
         ))
         .await?;
     let seen = rows
         .iter()
         .map(|row| Ok(Seen { database: row.get(0)?, text: row.get(1)?, count: row.get(2)?, last: row.get(3)? }));
     let seen: Vec<Seen> = seen.collect::<Result<_, ClusterError>>()?;
-    Ok(Some((QuerySource { source: String::new(), queries, since }, cut, seen)))
+    Ok(Some(OfNode { place: QuerySource { source: String::new(), queries, since }, cut, has_overflowed, seen }))
 }
 
 /// Passes each query of a log file (`-` for standard input) to `take`. `read` reports the bytes read so far. A file without any

@@ -135,7 +135,7 @@ impl FileId {
             hash.update(line);
             hash.update("\n");
         }
-        Self { name: name.into(), checksum: format!("{:x}", hash.finalize()) }
+        Self { name: name.into(), checksum: hex::encode(hash.finalize()) }
     }
 }
 

@@ -116,11 +116,19 @@ pub struct Policy {
     /// Under `migrate`, a commit that stalls the cluster needs consent. It decides no method, so plans do not store it.
     #[serde(skip)]
     pub confirm_large_write_set: bool,
+    /// The codes of the questions about the site that are answered, for where the servers do not show the answer.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub accept: Vec<String>,
 }
 
 impl Policy {
     pub fn allows(&self, way: Strategy) -> bool {
         !self.forbid.contains(&way)
+    }
+
+    /// Whether a drain may close a client's connection.
+    pub(crate) fn closes_connections(&self) -> bool {
+        self.close_unused.is_some() || self.move_pools || self.after_drain_timeout != AfterDrainTimeout::Stop
     }
 
     /// The policy's settings as name and text, so that a change to them can be detected.
@@ -189,6 +197,7 @@ impl Default for Policy {
             verify_rows: VerifyRows::Auto,
             confirm_delete_all: true,
             confirm_large_write_set: false,
+            accept: Vec::new(),
         }
     }
 }

@@ -63,10 +63,8 @@ impl Plan {
     /// Records the facts that the plan rests on, and stores a hash of the whole plan. The plan must not change afterwards.
     pub(crate) fn seal(&mut self, parts: impl IntoIterator<Item = (String, String)>) {
         self.basis = Some(Basis::of(parts));
-        // The same as `seal_of`, without two more copies of each statement.
-        let mut hasher = Sha256::new();
-        let hash =
-            serde_json::to_writer(&mut hasher, &*self).map(|()| format!("{:x}", hasher.finalize())).unwrap_or_default();
+        // The same as `seal_of`, without the tree of JSON values.
+        let hash = serde_json::to_vec(&*self).map(|json| hex::encode(Sha256::digest(json))).unwrap_or_default();
         if let Some(basis) = &mut self.basis {
             basis.hash = hash;
         }

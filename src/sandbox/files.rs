@@ -78,7 +78,7 @@ pub(super) fn must_be_ours(path: &Path) -> Result<()> {
 /// `bytes` random bytes from the kernel in hexadecimal digits.
 pub(super) fn random_hex(bytes: usize) -> Result<String> {
     let mut buffer = vec![0; bytes];
-    getrandom::getrandom(&mut buffer).map_err(std::io::Error::from).doing(|| "Cannot draw a password".into())?;
+    getrandom::fill(&mut buffer).map_err(std::io::Error::from).doing(|| "Cannot draw a password".into())?;
     Ok(hex::encode(buffer))
 }
 

@@ -31,7 +31,8 @@ impl Sandbox {
         check_size(self.nodes.len() + 1)?;
         let number = self.nodes.len() + self.record.removed_nodes + 1;
         let (name, first) = (format!("n{number}"), &self.nodes[0]);
-        let extra_my_cnf = shape::my_cnf(&self.record.shapes, number) + &self.record.extra_my_cnf;
+        let extra_my_cnf =
+            shape::my_cnf(&self.record.shapes, self.record.shows_clients, number) + &self.record.extra_my_cnf;
         let node = Node {
             dir: self.dir().join(&name),
             name,

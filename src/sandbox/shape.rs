@@ -20,7 +20,7 @@ pub enum Shape {
 }
 
 /// The lines for the option file of the node with this number, from 1.
-pub(super) fn my_cnf(shapes: &[Shape], node: usize) -> String {
+pub(super) fn my_cnf(shapes: &[Shape], shows_clients: bool, node: usize) -> String {
     let has = |shape: Shape| shapes.contains(&shape);
     let mut text = String::new();
     if !has(Shape::NoBinlog) {
@@ -36,6 +36,11 @@ pub(super) fn my_cnf(shapes: &[Shape], node: usize) -> String {
     }
     if has(Shape::LowerCaseNames) {
         text += "lower_case_table_names = 1\n";
+    }
+    if shows_clients {
+        text += "performance_schema = ON\nperformance_schema_digests_size = 50000\nperformance_schema_instrument = '%=OFF'\n\
+                 performance_schema_instrument = 'statement/%=ON'\n\
+                 performance_schema_instrument = 'wait/lock/metadata/sql/mdl=ON'\n";
     }
     text
 }

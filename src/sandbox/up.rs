@@ -32,6 +32,8 @@ pub struct Options {
     pub buffer_pool_mb: u32,
     /// How it differs from the usual one.
     pub shapes: Vec<Shape>,
+    /// The nodes show their clients' queries and named locks. Otherwise `schema.toml` answers what a run would ask about them.
+    pub shows_clients: bool,
     /// Lines for the `[mariadbd]` section of every node.
     pub extra_my_cnf: String,
     /// Settings for `wsrep_provider_options` of every node, such as `evs.suspect_timeout=PT3S`.
@@ -47,6 +49,7 @@ impl Default for Options {
             server_dir: None,
             buffer_pool_mb: 128,
             shapes: Vec::new(),
+            shows_clients: false,
             extra_my_cnf: String::new(),
             provider_options: Vec::new(),
             haproxies: vec![HaproxyOptions::default()],
@@ -90,6 +93,8 @@ pub(super) struct Record {
     pub(super) shapes: Vec<Shape>,
     #[serde(default)]
     pub(super) extra_my_cnf: String,
+    #[serde(default)]
+    pub(super) shows_clients: bool,
     #[serde(default)]
     pub(super) removed_nodes: usize,
 }
@@ -136,6 +141,7 @@ impl Sandbox {
             haproxies: haproxies.iter().map(|haproxy| haproxy.name.clone()).collect(),
             made_dir,
             shapes: options.shapes.clone(),
+            shows_clients: options.shows_clients,
             extra_my_cnf: options.extra_my_cnf.clone(),
             removed_nodes: 0,
         };
@@ -367,6 +373,9 @@ settle = \"2s\"      # a sandbox's clients are back within a second or two
 min_serving = {serving}
 "
         );
+        if !self.record.shows_clients {
+            text += "accept = [\"insert-id-lost\", \"lock-released\", \"replication-stops\"]\n";
+        }
         text
     }
 }
@@ -445,7 +454,7 @@ fn assign_ports_and_dirs(
         .map(|(index, ports)| {
             let name = format!("n{}", index + 1);
             let dir = place.dir.join(&name);
-            let extra_my_cnf = shape::my_cnf(&options.shapes, index + 1) + &options.extra_my_cnf;
+            let extra_my_cnf = shape::my_cnf(&options.shapes, options.shows_clients, index + 1) + &options.extra_my_cnf;
             let cluster = Membership { extra_my_cnf, ..cluster.clone() };
             Node { name, dir, ports, server_dir: options.server_dir.clone(), cluster }
         })

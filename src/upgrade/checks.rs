@@ -6,6 +6,7 @@ use super::check_names::{Check, Subject};
 use super::gcache::{TransferForecast, Window};
 use super::provider::{WayBack, way_back};
 use super::series::{Jump, jump};
+use super::surroundings::Undrainable;
 use super::timers::{
     JOIN_OPTIONS, MIN_JOIN_STALL_SECONDS, QUICK_JOIN_STALL, has_auto_evict, is_off, max_join_stall_seconds,
 };
@@ -441,11 +442,16 @@ fn balancer(subject: &Subject) -> Check {
     if !subject.around.balancer_trouble.is_empty() {
         return Check::fail("load-balancer", subject.around.balancer_trouble.join(" "));
     }
-    let undrainable = |node: &String| Some((node.clone(), subject.around.undrainable.get(node)?));
-    // A standby that loses `read_only` in its turn can take the writes after it, so today's trial of the drains proves nothing.
-    let next_starts = subject.pending.iter().filter_map(|node| subject.around.next_starts.get(node));
-    let gains_writer = next_starts.flat_map(|next| &next.changes).any(|change| change.loses_read_only());
-    if let Some((node, why)) = subject.pending.iter().find_map(undrainable).filter(|_| !gains_writer) {
+    // An heir that loses `read_only` in an earlier turn can take the writes, although today's trial of the drain has failed.
+    let is_refused = |(turn, node): (usize, &String)| {
+        let Undrainable { why, heirs } = subject.around.undrainable.get(node)?;
+        let will_be_writable = |heir: &String| {
+            let changes = subject.around.next_starts.get(heir).into_iter().flat_map(|next| &next.changes);
+            subject.pending[..turn].contains(heir) && changes.into_iter().any(|change| change.loses_read_only())
+        };
+        (heirs.is_empty() || !heirs.iter().all(will_be_writable)).then(|| (node.clone(), why))
+    };
+    if let Some((node, why)) = subject.pending.iter().enumerate().find_map(is_refused) {
         let text = format!(
             "The run would stop at {node}. {why} Take the other nodes first, with `--only`: a restart undoes SET GLOBAL."
         );

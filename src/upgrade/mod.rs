@@ -58,7 +58,7 @@ pub(crate) use settings::{
     changed_variables,
 };
 pub(crate) use shutdown::{End, Process, shutdown_outcome};
-pub(crate) use surroundings::{Boot, Inventory, Packages, Protocols, Surroundings};
+pub(crate) use surroundings::{Boot, Inventory, Packages, Protocols, Surroundings, Undrainable};
 pub(crate) use target::{Runs, Target};
 pub(crate) use timers::{
     JOIN_OPTIONS, has_auto_evict, is_shortened, shortest_timers_option, slow_timers, timers_as_option,

@@ -6,6 +6,14 @@ use serde::{Deserialize, Serialize};
 
 use super::{NextStart, ProviderVersion, Target};
 
+/// Why a node's drain would be refused today.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Undrainable {
+    pub(crate) why: String,
+    /// The nodes that would get its sessions.
+    pub(crate) heirs: Vec<String>,
+}
+
 /// What is known besides the nodes' own words.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Surroundings {
@@ -24,7 +32,7 @@ pub(crate) struct Surroundings {
     /// Nodes that a balancer cannot let go of now, and whose turn comes last.
     pub last: Vec<String>,
     /// By node: why its drain would be refused.
-    pub undrainable: BTreeMap<String, String>,
+    pub undrainable: BTreeMap<String, Undrainable>,
     /// By node: the variables that a file or the command line sets, in lower case. A node is missing where that could not be
     /// read.
     pub configured: BTreeMap<String, BTreeSet<String>>,

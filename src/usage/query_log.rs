@@ -191,7 +191,7 @@ impl Log {
             _ => date.to_owned(),
         };
         let local: DateTime = format!("{date}T{time}").parse().ok()?;
-        Some(local.to_zoned(self.zone.clone()).ok()?.timestamp().as_second())
+        Some(local.to_zoned_datetime(self.zone.clone()).ok()?.timestamp().as_second())
     }
 }
 

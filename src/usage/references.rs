@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::ops::ControlFlow;
 
 use sqlparser::ast::{
-    self, Assignment, Expr, FromTable, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, JoinConstraint,
-    JoinOperator, ObjectName, OnInsert, Query, Select, SelectItem, SelectItemQualifiedWildcardKind, SetExpr, Statement,
-    TableFactor, TableObject, TableWithJoins, Visit, Visitor,
+    self, Assignment, Expr, FromTable, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, InTarget,
+    JoinConstraint, JoinOperator, ObjectName, OnInsert, Query, Select, SelectItem, SelectItemQualifiedWildcardKind,
+    SetExpr, Statement, TableFactor, TableIndexDirective, TableObject, TableWithJoins, Visit, Visitor,
 };
 
 use super::normalize::{QueryForm, plain_query, words};
@@ -588,9 +588,13 @@ impl Visitor for Resolver<'_> {
 
     fn pre_visit_table_factor(&mut self, factor: &TableFactor) -> ControlFlow<()> {
         match factor {
-            TableFactor::Table { name, index_hints, .. } => {
+            TableFactor::Table { name, index_directives, .. } => {
                 let table = self.table(name);
-                let names = index_hints.iter().flat_map(|hint| &hint.index_names).map(folded);
+                let hints = index_directives.iter().filter_map(|it| match it {
+                    TableIndexDirective::MySql(hint) => Some(hint),
+                    _ => None,
+                });
+                let names = hints.flat_map(|hint| &hint.index_names).map(folded);
                 self.uses.keys.extend(names.map(|key| (table.clone(), key)));
             }
             TableFactor::Derived { lateral, .. } => {
@@ -684,7 +688,7 @@ impl Visitor for Resolver<'_> {
             Expr::MatchAgainst { columns, .. } => columns.iter().for_each(|column| _ = self.column(&idents(column))),
             Expr::Function(function) => self.record_function_call(function),
             Expr::Exists { .. } => self.next = Some(Stars::Ignored),
-            Expr::InSubquery { .. } | Expr::Subquery(_) => self.next = Some(Stars::Counted),
+            Expr::In { target: InTarget::Subquery(_), .. } | Expr::Subquery(_) => self.next = Some(Stars::Counted),
             _ => {}
         }
         ControlFlow::Continue(())

@@ -107,7 +107,14 @@ async fn only_the_listed_shapes_run_without_a_fence() -> Outcome {
         ("UPDATE t SET code = UPPER(code)", ""),
         ("CREATE TABLE n (id INT PRIMARY KEY, v INT); INSERT INTO n SELECT id, v FROM t", ""),
         ("INSERT INTO old SELECT * FROM t WHERE v > 0; DELETE FROM t WHERE v > 0", ""),
+        ("INSERT INTO old SELECT s.* FROM t AS s WHERE s.V > 0; DELETE FROM `t` WHERE (`v` > 0)", ""),
         ("UPDATE t SET v = v * 100", "t"),
+        ("ALTER TABLE t ADD at TIMESTAMP NULL ON UPDATE NOW(); UPDATE t SET at = FROM_UNIXTIME(v)", "t"),
+        (
+            "CREATE TRIGGER counts BEFORE INSERT ON old FOR EACH ROW SET NEW.v = (SELECT MIN(id) FROM t);
+             INSERT INTO old SELECT * FROM t WHERE v > 0; DELETE FROM t WHERE v > 0",
+            "old t",
+        ),
         ("UPDATE t SET v = v * 100, bank = 2 WHERE bank = 1", "t"),
         (&renumbering, "t"),
         ("UPDATE t SET v = 7 WHERE v = 100; UPDATE t SET v = 100 WHERE v = 7 AND bank = 1", "t"),

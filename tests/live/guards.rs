@@ -151,8 +151,8 @@ async fn change(sandbox: &Sandbox, sql: &str, writes: &Writes<'_>) -> Vec<usize>
 
 /// Runs the program, and shows where it is.
 fn follow(config: &Path, sql: &str, consent: bool, phase: &AtomicU8) -> (i32, String) {
-    let accept: &[&str] = if consent { &["--accept", "writes-rejected"] } else { &[] };
-    let mut run = Running::start(config, &[&["apply", "--yes", "-e", sql], accept].concat());
+    let accept = if consent { "conversion-window,writes-rejected" } else { "conversion-window" };
+    let mut run = Running::start(config, &["apply", "--yes", "-e", sql, "--accept", accept]);
     for (kind, times, now) in [("guarded", 1, GUARDED), ("drained", 2, MIXED), ("admitted", 1, LATE)] {
         if !run.until(kind, times) {
             break;

@@ -6,7 +6,6 @@ use std::time::Duration;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use secrecy::SecretString;
 use serde_json::{Value, json};
-use tokio_rustls::rustls::crypto::ring::default_provider;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::rustls::sign::CertifiedKey;
@@ -55,7 +54,7 @@ impl Login {
         let authority = certificates(file(&format!("{SERVICE_ACCOUNT}/ca.crt"))?.as_bytes())?;
         Ok(Self {
             server: format!("https://{host}:{port}"),
-            agent: agent(TlsConfig::builder().root_certs(RootCerts::new_with_certs(&authority)).build(), timeout),
+            agent: agent(TlsConfig::builder().root_certs(RootCerts::new_with_certs(&authority)), timeout),
             token: Some(file(&format!("{SERVICE_ACCOUNT}/token"))?.into()),
             context: None,
             impersonation: Vec::new(),
@@ -96,7 +95,7 @@ impl Login {
             [("Impersonate-User", &user["as"]), ("Impersonate-Uid", &user["as-uid"])].into_iter().chain(groups);
         Ok(Self {
             server: server.trim_end_matches('/').to_owned(),
-            agent: agent(tls.build(), timeout),
+            agent: agent(tls, timeout),
             token,
             context: config["current-context"].as_str().map(ToOwned::to_owned),
             impersonation: headers.filter_map(|(name, value)| Some((name, value.as_str()?.to_owned()))).collect(),
@@ -114,8 +113,12 @@ fn client_certificate(chain: &[u8], key: &[u8]) -> Result<ClientCert, String> {
     const UNREADABLE: &str = "the client's key cannot be read";
     let chain = certificates(chain)?;
     let der = chain.iter().map(|it| CertificateDer::from(it.der().to_vec())).collect();
-    CertifiedKey::from_der(der, PrivateKeyDer::from_pem_slice(key).map_err(|_| UNREADABLE)?, &default_provider())
-        .map_err(|error| format!("the client's certificate must be of X.509 version 3, and fit its key ({error})"))?;
+    CertifiedKey::from_der(
+        der,
+        PrivateKeyDer::from_pem_slice(key).map_err(|_| UNREADABLE)?,
+        &crate::ciphers::provider(),
+    )
+    .map_err(|error| format!("the client's certificate must be of X.509 version 3, and fit its key ({error})"))?;
     Ok(ClientCert::new_with_certs(&chain, PrivateKey::from_pem(key).map_err(|_| UNREADABLE)?))
 }
 

@@ -176,7 +176,7 @@ impl MaxScale {
             let pem = std::fs::read(path).map_err(|error| unreadable(error.to_string()))?;
             tls = tls.root_certs(RootCerts::new_with_certs(&certificates(&pem).map_err(unreadable)?));
         }
-        Ok(agent(tls.build(), self.timeout))
+        Ok(agent(tls, self.timeout))
     }
 
     async fn request(&self, verb: HttpMethod, path: &str) -> Result<HttpResponse, Error> {

@@ -164,6 +164,7 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
 async fn up(args: Up, global: &Global) -> Result<ExitCode, Failure> {
     let place = args.which.place()?;
     let options = Options {
+        shows_clients: true,
         shapes: args.shape,
         nodes: args.nodes,
         server_dir: args.server_dir,

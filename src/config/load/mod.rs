@@ -14,6 +14,7 @@ use super::settings::{Journal, Node, Settings, Timeouts, Tls, TlsMode, Upgrade};
 use super::{Address, ConfigError, ConnectionArgs, Environment, Login, PasswordSource, units};
 use crate::lint::LintConfig;
 use crate::migration::Framework;
+use crate::plan::site_answers::SiteQuestion;
 use crate::plan::{AfterDrainTimeout, Policy, Strategy, VerifyRows};
 use crate::run::pacing::{Pacing, Window};
 use crate::stored::forbidden_today;
@@ -366,6 +367,11 @@ impl Source<'_> {
             };
             forbid.push(*way);
         }
+        let (accept, codes) = (policy.accept.as_deref().unwrap_or_default(), SiteQuestion::ALL.map(SiteQuestion::code));
+        if let Some(word) = accept.iter().find(|word| !codes.contains(&word.get_ref().as_str())) {
+            let why = format!("`accept` takes {}, not `{}`", codes.join(", "), word.get_ref());
+            return Err(self.error(word.span(), why));
+        }
         let unless_zero = |time: Duration| (!time.is_zero()).then_some(time);
         Ok(Policy {
             max_stall: self.duration("max_stall", policy.max_stall.as_ref(), default.max_stall)?,
@@ -383,6 +389,7 @@ impl Source<'_> {
             min_serving: policy.min_serving.unwrap_or(default.min_serving),
             forbid,
             verify_rows,
+            accept: accept.iter().map(|word| word.get_ref().clone()).collect(),
             confirm_delete_all: policy.confirm_delete_all.unwrap_or(default.confirm_delete_all),
             confirm_large_write_set: policy.confirm_large_write_set.unwrap_or(default.confirm_large_write_set),
             keep_dropped: unless_zero(self.duration("keep_dropped", policy.keep_dropped.as_ref(), Duration::ZERO)?),

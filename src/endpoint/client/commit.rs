@@ -105,8 +105,9 @@ impl Client {
         if self.transaction.uncounted_time < enough {
             return;
         }
-        self.transaction.uncounted_time = Duration::ZERO;
-        let all = self.ask_engine(|answer| Weighing::Rows(self.registration.thread, answer)).await.unwrap_or(0);
+        let at_most = std::mem::take(&mut self.transaction.uncounted_time).as_micros().try_into().unwrap_or(u64::MAX);
+        let all = self.ask_engine(|answer| Weighing::Rows(self.registration.thread, answer)).await;
+        let all = all.flatten().unwrap_or(at_most);
         let hidden = all.saturating_sub(self.transaction.write_set.rows());
         self.transaction.write_set.add(None, hidden, 0);
         self.transaction.is_announced &= hidden == 0;

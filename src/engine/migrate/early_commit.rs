@@ -18,7 +18,7 @@ use crate::event::Event;
 use crate::failure::{ExitCode, Failure};
 use crate::migration::Text;
 use crate::plan::{Plan, PlannedStatement};
-use crate::sql::without_secrets;
+use crate::sql::{quote_name, without_secrets};
 use crate::text::thousands;
 
 /// What the run and the dry run say of such a statement.
@@ -35,6 +35,14 @@ pub(super) fn reset_of(plan: &Plan) -> Option<&str> {
     plan.statements.last()?.rows()?.reset.as_deref()
 }
 
+/// The query that counts the rows in which the new columns of a fill no longer hold their defaults.
+fn count_written(plan: &Plan) -> Option<String> {
+    let parts = plan.statements.last()?.rows()?.parts.as_ref()?;
+    let (shown, unwritten) =
+        (quote_name(parts.shown.as_ref().unwrap_or(&parts.table.table)), parts.only_where.as_ref()?);
+    Some(format!("SELECT COUNT(*) FROM {} AS {shown} WHERE NOT ({unwritten})", parts.table.quoted()))
+}
+
 /// Names the rows of an early commit that the tool has not committed.
 pub(super) fn describe_stranded(early: &EarlyCommit) -> String {
     let rows = early.rows.map_or_else(|| "Some".to_owned(), thousands);
@@ -49,8 +57,11 @@ impl Migration<'_> {
         plan: &Plan,
         sink: &mut dyn Listener,
     ) -> EarlyCommit {
-        let reset = reset_of(plan)
-            .map(|sql| Reset { script: session.script(sql), sent: without_secrets(&change.sql).into_owned() });
+        let reset = reset_of(plan).map(|sql| Reset {
+            script: session.script(sql),
+            sent: without_secrets(&change.sql).into_owned(),
+            count_written: count_written(plan),
+        });
         // The same statement gets another id each time that it runs.
         let place = self.command.as_ref().map(|it| (it.writer.run(), it.plans.len() + it.failed.len()));
         let early = EarlyCommit {
@@ -114,6 +125,11 @@ impl Migration<'_> {
         sink: &mut dyn Listener,
         signals: &mut Signals,
     ) -> Result<(), Failure> {
+        if let Some(query) = &reset.count_written
+            && Some(self.sources.count(query).await?) > early.rows
+        {
+            return Err(Failure::refused("Clients have stored values in its columns, which a reset would erase."));
+        }
         let database = Some(early.target.database.clone()).filter(|name| !name.is_empty());
         let accepted = self.terms.for_all().map(ToOwned::to_owned).collect();
         let request =

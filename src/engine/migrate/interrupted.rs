@@ -15,7 +15,7 @@ use crate::event::Event;
 use crate::failure::Failure;
 use crate::plan::files::footprint::RunFootprint;
 use crate::plan::{Method, Plan};
-use crate::run::{Ending, Outcome};
+use crate::run::{Ending, Outcome, WayOn};
 use crate::server_error;
 
 impl Migration<'_> {
@@ -39,12 +39,14 @@ impl Migration<'_> {
         };
         let text = format!("An earlier start has left run {} half-way. It is {how} first.", run.id);
         report_without_run(Event::Hint { node: None, text }, sink);
-        let ended =
-            take_over(way, crate::engine::Takeover::of(&run.id), self.connector, self.settings, sink, signals).await?;
+        let answers = Vec::from_iter(self.terms.for_all().map(ToOwned::to_owned));
+        let terms = crate::engine::Takeover { answers: &answers, ..crate::engine::Takeover::of(&run.id) };
+        let ended = take_over(way, terms, self.connector, self.settings, sink, signals).await?;
         let Some(ending) = ended.filter(|ending| ending.outcome != Outcome::Done) else { return Ok(()) };
         let failure = |text: String| Failure::new(ending.outcome.code(), text);
         if !ending.outcome.is_final() {
-            let next = if way == Way::Forward { "schema resume" } else { "schema abort" };
+            let next =
+                if way == Way::Forward && ending.way_on != WayOn::Abort { "schema resume" } else { "schema abort" };
             return Err(failure(format!("Run {} could not be {how}: {}", run.id, ending.text)).next(next));
         }
         if self.terms.forgets {

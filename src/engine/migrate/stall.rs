@@ -129,14 +129,37 @@ pub(super) async fn size_of(connector: &Connector, node: &Node, table: &TableNam
     })
 }
 
-/// How many rows the open transaction of a session has changed, with those of triggers and foreign keys; 0 if that is unknown.
-async fn rows_changed_by(connector: &Connector, node: &Node, thread: u32) -> u64 {
-    let sql =
-        format!("SELECT trx_rows_modified FROM information_schema.innodb_trx WHERE trx_mysql_thread_id = {thread}");
-    let look = async |session: &mut Session| session.query(&sql).await?.scalar::<u64>();
-    let rows = connector.observe(node, look).await;
-    rows.inspect_err(|error| tracing::warn!("A transaction's rows could not be counted: {error}"))
-        .ok()
-        .flatten()
-        .unwrap_or(0)
+/// How many rows the open transaction of a session has changed, with those of triggers and foreign keys; `None` if that is unknown.
+///
+/// `innodb_trx` is a copy that InnoDB renews only after 0.1 s without a reader, so a fast monitor would keep it stale.
+async fn rows_changed_by(connector: &Connector, node: &Node, thread: u32) -> Option<u64> {
+    let look = async |session: &mut Session| {
+        let rows = session.query("SHOW ENGINE INNODB STATUS").await?;
+        rows.first().map(|row| row.get::<Vec<u8>>("Status")).transpose()
+    };
+    let status = connector.observe(node, look).await;
+    let status = status.inspect_err(|error| tracing::warn!("A transaction's rows could not be counted: {error}"));
+    undo_entries(&String::from_utf8_lossy(&status.ok()??), thread)
+}
+
+fn undo_entries(status: &str, thread: u32) -> Option<u64> {
+    let owner = format!(" thread id {thread},");
+    let Some((head, _)) = status.split("\n---TRANSACTION ").skip(1).find_map(|one| one.split_once(&owner)) else {
+        return (!status.contains("... truncated...")).then_some(0);
+    };
+    head.split_once("undo log entries ").map_or(Some(0), |(_, rest)| rest.split_whitespace().next()?.parse().ok())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_transaction_is_found_by_its_thread() {
+        let status = "LATEST DETECTED DEADLOCK\nundo log entries 9\nMariaDB thread id 7, OS thread handle 1\n\
+                      ---TRANSACTION 21, ACTIVE 1 sec\n2 lock struct(s), undo log entries 30001\nMariaDB thread id 12, OS thread\n\
+                      ---TRANSACTION 22, ACTIVE 1 sec\n0 lock struct(s)\nMariaDB thread id 1, OS thread";
+        assert_eq!([12, 1, 7].map(|thread| undo_entries(status, thread)), [Some(30001), Some(0), Some(0)]);
+        assert_eq!(undo_entries(&format!("... truncated...{status}"), 7), None);
+    }
 }

@@ -9,12 +9,11 @@ use crate::ddl::Writes;
 use crate::ddl::model::{Catalog, Visibility};
 use crate::engine::usage::digests;
 use crate::plan::check::{Finding, Verdict};
+use crate::plan::site_answers::{INSERT_ID_LOST, SiteQuestion};
 use crate::plan::{Plan, is_rejected_write};
+use crate::reason_code::ReasonCode;
 use crate::sql::{Dialect, TableName, tokens};
 use crate::usage::{known_columns, query_for_display};
-
-/// The `--accept` code for triggers on a table whose clients draw numbers by `LAST_INSERT_ID(expr)`.
-const INSERT_ID_LOST: &str = "insert-id-lost";
 
 /// The server forgets the argument of LAST_INSERT_ID after each statement of a trigger (`THD::cleanup_after_query`), so no
 /// trigger can keep it.
@@ -37,13 +36,25 @@ pub(super) async fn lost_insert_id(
          id. All clients would get the same number.",
         list(tables.iter())
     );
-    let advice = "Such a client must ask by SELECT LAST_INSERT_ID(), which stays right.";
-    // Where no recent queries can be read, only the user knows.
-    let without_sign = if recent.places.is_empty() { Verdict::Warned } else { Verdict::Limited };
-    let Some(query) = draws else { return Some(Finding::new("insert-id", without_sign, saw, advice)) };
-    let verdict = if plan.accepts(INSERT_ID_LOST) { Verdict::Warned } else { Verdict::Failed };
+    let Some(query) = draws else {
+        let (question, otherwise) = (SiteQuestion::InsertIds, "With performance_schema = ON, the plan looks itself.");
+        let is_open = !recent.is_complete && !question.is_answered(plan);
+        return is_open.then(|| question.ask(plan, "insert-id", saw, otherwise));
+    };
     let saw = format!("{saw} Seen lately: `{}`.", query_for_display(&query.text, dialect));
-    Some(Finding::new("insert-id", verdict, saw, format!("{advice} If yours does, add --accept {INSERT_ID_LOST}.")))
+    let advice = "Such a client must ask by SELECT LAST_INSERT_ID(), which stays right.";
+    Some(Finding::harm("insert-id", plan, INSERT_ID_LOST, saw, advice))
+}
+
+/// A table without a key has its rows in the order of their insertion, and the server numbers them so. A copy cannot read that order.
+pub(super) fn lost_row_order(plan: &Plan) -> Option<Finding> {
+    let mut copies = plan.statements.iter().flat_map(|statement| statement.shadow_tables());
+    let table = &copies.find(|copy| copy.rows.keyless.is_some())?.table;
+    let saw = format!(
+        "The copy numbers the rows of {table} along an index. The plain statement numbers them in the order of their insertion."
+    );
+    let advice = "If that order matters, use `--method toi`, which stalls all writes.";
+    Some(Finding::harm("row-order", plan, ReasonCode::ValuesChange.as_str(), saw, advice))
 }
 
 fn sets_insert_id(sql: &str, dialect: Dialect) -> bool {

@@ -62,9 +62,10 @@ pub fn failure(findings: &[Finding]) -> Option<Failure> {
     let bad: Vec<&Finding> = findings.iter().filter(|finding| finding.verdict >= Verdict::Failed).collect();
     let (first, rest) = bad.split_first()?;
     // An unobservable check decides the exit code, because the other findings may follow from it.
-    let saw = &first.saw;
+    let (saw, only_asks) = (&first.saw, bad.iter().all(|finding| finding.is_question));
     let mut failure = match check::worst(findings) {
         Verdict::Unseen => Failure::unobservable(format!("Not enough is known to go on: {saw} Nothing was changed.")),
+        _ if only_asks => Failure::refused(format!("The run needs your answer. {saw} Nothing was changed.")),
         _ => Failure::refused(format!("The cluster is not ready for a schema change: {saw} Nothing was changed.")),
     };
     if !first.advice.is_empty() {
@@ -73,7 +74,7 @@ pub fn failure(findings: &[Finding]) -> Option<Failure> {
     for finding in rest {
         failure = failure.hint(format!("Also [{}]: {} {}", finding.check, finding.saw, finding.advice));
     }
-    Some(failure.next("schema status"))
+    Some(if only_asks { failure } else { failure.next("schema status") })
 }
 
 /// The findings that would hold up any schema change now: the checks of the cluster that need no statement.

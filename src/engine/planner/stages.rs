@@ -447,6 +447,7 @@ impl<'a> Planning<'a> {
         findings.extend(tenants::differences(plan, &tables.definitions));
         findings.extend(writer::findings(connector, settings, plan, self.choices.aside).await);
         findings.extend(Box::pin(client_traps::lost_insert_id(connector, settings, tables, plan)).await);
+        findings.extend(client_traps::lost_row_order(plan));
         findings.extend(client_traps::stale_column_names(settings, tables));
         // A node that is not ready explains this error, and has a finding of its own.
         if let Err(error) = &self.revertible_swaps
@@ -474,6 +475,9 @@ impl<'a> Planning<'a> {
         let (is_before_run, nodes) = (stage == Stage::BeforeRun, &self.cluster.nodes);
         let obstacle = writer::obstacle_in_balancers(self.connector, self.settings, plan, nodes, is_before_run);
         if let Some(finding) = Box::pin(obstacle).await {
+            return Some(finding);
+        }
+        if let Some(finding) = Box::pin(writer::named_lock_holders(self.connector, plan, aside)).await {
             return Some(finding);
         }
         let to_run = is_before_run && carried.is_none() && plan.refused().next().is_none();

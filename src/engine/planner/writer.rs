@@ -8,6 +8,7 @@ use super::platform;
 use crate::balancer::{Client, Fleet, Traffic, Trouble, by_user_and_host};
 use crate::cluster::{ClusterError, Connector, Node, Session};
 use crate::config::Settings;
+use crate::engine::runtime::named_locks;
 use crate::engine::runtime::pools::{clients_that_stay, writing_clients};
 use crate::engine::runtime::process_list::ProcessList;
 use crate::engine::runtime::signals::Stop;
@@ -16,6 +17,7 @@ use crate::engine::runtime::{away, drain};
 use crate::join::join_all;
 use crate::plan::check::{Finding, Verdict};
 use crate::plan::facts::{NodeObservation, seen_node};
+use crate::plan::site_answers::SiteQuestion;
 use crate::plan::{AfterDrainTimeout, Failover, Method, NO_BALANCER, Override, Plan, Writer, roll_order};
 
 /// The timeout for the balancers. It can be short: only a roll needs them, and it asks again.
@@ -212,6 +214,32 @@ pub(super) async fn staying_clients(
     (!all.is_empty()).then(|| {
         roll_order::staying_clients_finding(plan, &nodes, (all.len(), &by_user_and_host(&all)), is_proof, advice)
     })
+}
+
+/// The finding for clients that would lose a named lock by a drain. `aside` lists sessions that are no clients.
+pub(super) async fn named_lock_holders(connector: &Connector, plan: &Plan, aside: &[(String, u64)]) -> Option<Finding> {
+    let (question, mut is_hidden) = (SiteQuestion::NamedLocks, false);
+    if plan.accepts(question.code()) {
+        return None;
+    }
+    for (node, seen) in connector.nodes().iter().zip(connector.observe_all(named_locks::holders).await) {
+        let Ok(Some(threads)) = seen else {
+            is_hidden = true;
+            continue;
+        };
+        let ours = threads_on(&node.name, aside);
+        if let Some(thread) = threads.iter().find(|thread| !ours.contains(thread)) {
+            let saw = format!(
+                "Thread {thread} on {} holds a lock by GET_LOCK. During a roll, a second client could take it on another node.",
+                node.name
+            );
+            return Some(Finding::harm(DRAIN_CHECK, plan, question.code(), saw, "Let that job end first."));
+        }
+    }
+    let saw = "A drain closes idle connections, and the servers do not show whether one holds a lock by GET_LOCK.";
+    let otherwise = "After INSTALL SONAME 'metadata_lock_info', the plan looks itself.";
+    let is_open = is_hidden && plan.policy.closes_connections() && !question.is_answered(plan);
+    is_open.then(|| question.ask(plan, DRAIN_CHECK, saw, otherwise))
 }
 
 fn threads_on(node: &str, sessions: &[(String, u64)]) -> Vec<u64> {

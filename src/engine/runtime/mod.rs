@@ -7,6 +7,7 @@ pub(crate) mod drain;
 pub(crate) mod fingerprint;
 pub(crate) mod hang;
 pub mod journal_writer;
+pub(crate) mod named_locks;
 pub(crate) mod node_state;
 pub(crate) mod notify;
 pub(crate) mod open_run;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::named_locks;
 use crate::balancer::{Client, Clients, Error, Pending, Trouble};
 use crate::cluster::{ClusterError, OWN_DATABASE, Session, only_reads, quote_text};
 use crate::server_error;
@@ -116,18 +117,11 @@ impl<'a> ProcessList<'a> {
     async fn close_those_still_idle(&mut self, idle: &[Client]) -> Result<usize, ClusterError> {
         // The transaction list is newer than the client list, so a client whose query id is unchanged is outside a transaction.
         // The server checks that id again right before the KILL.
-        let Some(busy) = self.in_transaction().await? else { return Ok(0) };
+        let Some(mut busy) = self.in_transaction().await? else { return Ok(0) };
+        busy.extend(named_locks::holders(self.session).await?.unwrap_or_default());
         let mut closed = 0;
         for Client { id, query_id, .. } in idle.iter().filter(|client| !busy.contains(&client.id)) {
-            let sql = format!(
-                "BEGIN NOT ATOMIC IF EXISTS (SELECT 1 FROM information_schema.PROCESSLIST WHERE ID = {id} AND QUERY_ID = \
-                 {query_id} AND COMMAND = 'Sleep') THEN KILL CONNECTION {id}; SELECT 1; ELSE SELECT 0; END IF; END"
-            );
-            match self.session.query(&sql).await {
-                Ok(rows) => closed += rows.iter().filter(|row| row.get::<i64>(0).is_ok_and(|did| did == 1)).count(),
-                Err(error) if is_not_ours_to_close(&error) => {}
-                Err(error) => return Err(error),
-            }
+            closed += usize::from(close_if_idle(self.session, *id, Some(*query_id)).await?);
         }
         Ok(closed)
     }
@@ -135,13 +129,14 @@ impl<'a> ProcessList<'a> {
     /// Kills the clients whose transaction or statement has only just begun. Longer ones may finish, since they would lose more.
     async fn close_those_in_short_transactions(&mut self, clients: &[Client]) -> Result<usize, ClusterError> {
         const LONG_TRANSACTIONS_QUERY: &str = "SELECT trx_mysql_thread_id FROM information_schema.INNODB_TRX WHERE trx_started <= NOW() - INTERVAL 2 SECOND";
-        let long = self
+        let mut long = self
             .session
             .query(LONG_TRANSACTIONS_QUERY)
             .await?
             .iter()
             .map(|row| row.get(0))
             .collect::<Result<Vec<u64>, _>>()?;
+        long.extend(named_locks::holders(self.session).await?.unwrap_or_default());
         let is_short = |client: &&Client| {
             !long.contains(&client.id) && (client.command == "Sleep" || client.since < Duration::from_secs(1))
         };
@@ -163,6 +158,20 @@ impl<'a> ProcessList<'a> {
 
     fn unreachable_error(&self, error: &ClusterError) -> Error {
         Error::new(Trouble::Unreachable, format!("node {}", self.session.node()), error.to_string())
+    }
+}
+
+/// Closes a connection that runs no statement, and says whether it has. With `query_id`, it must have run nothing since that one.
+pub(crate) async fn close_if_idle(session: &mut Session, id: u64, query_id: Option<u64>) -> Result<bool, ClusterError> {
+    let since = query_id.map_or_else(String::new, |query_id| format!(" AND QUERY_ID = {query_id}"));
+    let sql = format!(
+        "BEGIN NOT ATOMIC IF EXISTS (SELECT 1 FROM information_schema.PROCESSLIST WHERE ID = {id}{since} AND COMMAND = 'Sleep') \
+         THEN KILL CONNECTION {id}; SELECT 1; ELSE SELECT 0; END IF; END"
+    );
+    match session.query(&sql).await {
+        Ok(rows) => Ok(rows.iter().any(|row| row.get::<i64>(0).is_ok_and(|did| did == 1))),
+        Err(error) if is_not_ours_to_close(&error) => Ok(false),
+        Err(error) => Err(error),
     }
 }
 

@@ -22,6 +22,7 @@ use crate::host::{Finished, Outcome, Shell, Template, Values, quote};
 use crate::join::join_all;
 use crate::plan::facts::{NodeObservation, seen_node};
 use crate::run::RunKind;
+use crate::upgrade::Undrainable;
 use crate::upgrade::{Entry, Packages, ProviderVersion, Surroundings, Target, UpgradePlan};
 
 /// The time between the two observations from which rates are computed.
@@ -162,7 +163,7 @@ struct BalancerFacts {
     trouble: Vec<String>,
     out_of_service: BTreeMap<String, Vec<String>>,
     last: Vec<String>,
-    undrainable: BTreeMap<String, String>,
+    undrainable: BTreeMap<String, Undrainable>,
 }
 
 async fn balancers(
@@ -187,8 +188,11 @@ async fn balancers(
     if facts.trouble.is_empty() && facts.out_of_service.is_empty() {
         for node in nodes.iter().map(|it| &it.node).filter(|node| !facts.last.contains(node)) {
             let trial = Box::pin(drain::trial(connector, settings, node, None)).await;
-            let refusal = trial.err().filter(|error| error.trouble == Trouble::Refused);
-            facts.undrainable.extend(refusal.map(|error| (node.clone(), error.with_hints())));
+            if let Some(error) = trial.err().filter(|error| error.trouble == Trouble::Refused) {
+                let moved = fleet.routes(node).await.into_iter().flatten().filter(|route| route.rests_on(node));
+                let heirs = moved.flat_map(|route| route.without).collect();
+                facts.undrainable.insert(node.clone(), Undrainable { why: error.with_hints(), heirs });
+            }
         }
     }
     facts
@@ -326,7 +330,7 @@ fn parse_unix_time(text: &str) -> Option<i64> {
         return Some(stamp.as_second());
     }
     let local: jiff::civil::DateTime = text.parse().ok()?;
-    local.to_zoned(jiff::tz::TimeZone::system()).ok().map(|zoned| zoned.timestamp().as_second())
+    local.to_zoned_datetime(jiff::tz::TimeZone::system()).ok().map(|zoned| zoned.timestamp().as_second())
 }
 
 #[cfg(test)]

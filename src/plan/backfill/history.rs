@@ -183,10 +183,16 @@ impl RowHistory {
         let changed = new.tables.first().map(|table| self.as_written(table));
         let table = changed.as_ref().and_then(|it| catalog.table(Some(&it.database), &it.table).table());
         let table = table.filter(|_| parts.is_some());
+        // No UPDATE takes back the time that the server gives a row, nor a version in its history.
+        let is_stamped = parts.is_some_and(|parts| parts.stamps);
         let mut protection = Protection {
             sets_several: new.sets.len() > 1,
             trial: table.map(|table| self.trial_of(analysis, &new, table, catalog)).unwrap_or_default(),
-            reset: changed.as_ref().zip(table).and_then(|(name, table)| self.reset_of(&new, name, table)),
+            reset: changed
+                .as_ref()
+                .zip(table)
+                .filter(|_| !is_stamped)
+                .and_then(|(name, table)| self.reset_of(&new, name, table)),
             runs_trigger: new.footprint.runs_trigger,
             shape: None,
             watches,
@@ -485,7 +491,11 @@ impl RowHistory {
         let Some(before) = &applied.before else { return self.unfilled.add_table(index, table) };
         // Added columns are not tracked across a rename of their table.
         let is_new = |column: &&Column| before.column_by_id(column.id).is_none() && after.name == before.name;
-        for column in after.columns.apart_from(&before.columns).filter(is_new).filter(|column| !column.on_update_now) {
+        for column in after.columns.apart_from(&before.columns).filter(is_new) {
+            if column.on_update_now {
+                self.unfilled.add_stamped(&table, column);
+                continue;
+            }
             self.unfilled.add_column(index, &table, column);
             if !self.may_clients_write(&table, Some(&column.name)) {
                 self.added.insert((table.clone(), column.name.to_lowercase()), NewColumn::new(index, column.clone()));

@@ -43,7 +43,8 @@ impl RowHistory {
             Some(Verb::Delete) => OnlineShape::Idempotent,
             Some(Verb::Update) if self.fills_new_columns(change) => OnlineShape::NewColumns,
             Some(Verb::Update)
-                if is_idempotent(&analysis.source.sql, analysis.dialect, chunks.shown.as_deref(), &is_changed) =>
+                if !self.unfilled.is_stamped_by(change)
+                    && is_idempotent(&analysis.source.sql, analysis.dialect, chunks.shown.as_deref(), &is_changed) =>
             {
                 OnlineShape::Idempotent
             }
@@ -72,7 +73,9 @@ impl RowHistory {
             written.any(|it| it == source || insert.tables.contains(it) || other.footprint.reads(it, None).is_some())
         };
         let is_alone = |it: &RowChange| it.transaction.is_none() && it.footprint.opaque.is_empty();
-        let is_independent = !meets(insert, delete)
+        // A trigger of the archive could read the source, which earlier chunks have thinned.
+        let is_independent = !insert.footprint.runs_trigger
+            && !meets(insert, delete)
             && !meets(delete, insert)
             && !insert.tables.contains(source)
             && insert.tables.iter().all(|archive| delete.footprint.reads(archive, None).is_none());
@@ -208,7 +211,7 @@ impl RowHistory {
         })
     }
 
-    /// The UPDATE that takes a first fill of new columns back. ON UPDATE columns keep the time that the fill has given them.
+    /// The UPDATE that takes a first fill of new columns back.
     pub(super) fn reset_of(&self, change: &RowChange, name: &TableName, table: &Table) -> Option<String> {
         let is_first = self.unfilled.columns_of(change).count() == change.sets.len();
         if !(is_first && self.fills_new_columns(change)) || change.footprint.runs_trigger {

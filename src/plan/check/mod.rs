@@ -87,12 +87,27 @@ pub struct Finding {
     /// The one line that a plan prints without `-v`, for a warning that every plan on the cluster repeats.
     #[serde(skip)]
     pub brief: Option<String>,
+    /// The cluster is sound, and the advice names the `--accept` code that lets the run go on.
+    #[serde(skip)]
+    pub is_question: bool,
 }
 
 impl Finding {
     /// A finding that concerns no particular node.
     pub(crate) fn new(check: &str, verdict: Verdict, saw: impl Into<String>, advice: impl Into<String>) -> Self {
-        Self { check: check.to_owned(), verdict, node: None, saw: saw.into(), advice: advice.into(), brief: None }
+        let (check, saw, advice) = (check.to_owned(), saw.into(), advice.into());
+        Self { check, verdict, node: None, saw, advice, brief: None, is_question: false }
+    }
+
+    /// A harm that the run would do. It fails the check unless the user has accepted `code`.
+    pub(crate) fn harm(check: &str, plan: &Plan, code: &str, saw: impl Into<String>, advice: &str) -> Self {
+        match plan.accepts(code) {
+            true => Self::new(check, Verdict::Warned, saw, advice),
+            false => {
+                let advice = format!("{advice} To go on as it is: --accept {code}.");
+                Self { is_question: true, ..Self::new(check, Verdict::Failed, saw, advice) }
+            }
+        }
     }
 }
 

@@ -1,7 +1,7 @@
 //! A node that restarts during a conversion window has lost `slave_type_conversions`. It applies what it has missed before anybody
 //! can set it again, fails with error 1677, and is voted out (measured on 10.11.19). Only its option file prevents that.
 
-use super::{Check, CheckInput, Inspect, Notes, STAGES_BEFORE_RUN, Verdict};
+use super::{Check, CheckInput, Finding, Inspect, Notes, STAGES_BEFORE_RUN, Verdict};
 use crate::plan::Override;
 use crate::reason_code::CONVERSION_WINDOW;
 
@@ -20,16 +20,15 @@ fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
     let mut windows =
         input.plan.needs().filter_map(|needs| needs.window).map(|(index, window)| (index, &window.setting));
     if let Some((index, setting)) = windows.find(|(_, setting)| !is_set(setting)) {
-        let is_chosen = input.plan.wanted == Override::Rsu || input.plan.accepts(CONVERSION_WINDOW);
-        notes.add(
-            if is_chosen { Verdict::Warned } else { Verdict::Failed },
-            None,
-            format!(
-                "A node that restarts while statement {index} rolls is voted out: it lacks slave_type_conversions."
-            ),
-            format!(
-                "To prevent that, put slave_type_conversions={setting} into each node's option file until the run ends, and SET GLOBAL it. Or take the risk: --accept {CONVERSION_WINDOW}."
-            ),
+        let saw = format!(
+            "A node that restarts while statement {index} rolls is voted out: it lacks slave_type_conversions."
         );
+        let advice = format!(
+            "To prevent that, put slave_type_conversions={setting} into each node's option file until the run ends, and SET GLOBAL it."
+        );
+        notes.findings.push(match input.plan.wanted {
+            Override::Rsu => Finding::new(CHECK.name, Verdict::Warned, saw, advice),
+            _ => Finding::harm(CHECK.name, input.plan, CONVERSION_WINDOW, saw, &advice),
+        });
     }
 }

@@ -119,7 +119,7 @@ impl Calendar {
 
     /// A time as the window's clock shows it.
     pub(crate) fn show(&self, time: Timestamp) -> String {
-        time.to_zoned(self.zone.clone()).strftime("%a %Y-%m-%d %H:%M %Z").to_string()
+        time.to_zoned_datetime(self.zone.clone()).strftime("%a %Y-%m-%d %H:%M %Z").to_string()
     }
 
     /// The window's coming openings, starting with yesterday's, which may still be open. Adjacent ones are merged.

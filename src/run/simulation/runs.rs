@@ -1,7 +1,5 @@
 //! Runs that are killed at every step, with every sort of answer, and taken over.
 
-use proptest::prelude::*;
-
 use super::*;
 
 proptest! {

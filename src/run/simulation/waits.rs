@@ -3,7 +3,6 @@
 use std::collections::VecDeque;
 
 use jiff::{SignedDuration, Timestamp};
-use proptest::prelude::*;
 
 use super::*;
 use crate::run::pacing::{Calendar, Gate, Hold, PacedStep, Reason, Requests};

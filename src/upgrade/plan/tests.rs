@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::plan::facts::{NodeFacts, NodeState, Unseen, healthy};
+use crate::upgrade::surroundings::Undrainable;
 use crate::upgrade::{Boot, Inventory, NextStart, Packages, ProviderVersion, newest_provider, provider_to_restore};
 
 fn map(pairs: &[(&str, &str)]) -> std::collections::BTreeMap<String, String> {
@@ -149,7 +150,7 @@ fn each_thing_that_is_wrong_is_named() {
     check(global(0, "wsrep_osu_method", "RSU"), "osu-method", Failed);
     check(|case| case.around.has_balancer = false, "no-balancer", Failed);
     check(|case| case.around.balancer_trouble.push("It is gone.".into()), "load-balancer", Failed);
-    check(|case| drop(case.around.undrainable.insert("n2".into(), "It is the last.".into())), "load-balancer", Failed);
+    check(|case| drop(case.around.undrainable.insert("n2".into(), Undrainable::default())), "load-balancer", Failed);
     check(|case| case.around.open_run = Ok(Some("Run 7 is open.".into())), "no-open-run", Failed);
     check(|case| case.around.open_run = Err("no access".into()), "no-open-run", Unseen);
     check(|case| case.around.backup_age = None, "backup", Warned);
@@ -479,12 +480,17 @@ fn a_restart_that_leaves_no_writer_needs_consent() {
 
 #[test]
 fn a_standby_that_loses_read_only_lets_the_writer_be_drained() {
-    let will_be_writable = |case: &mut Case| {
-        case.around.undrainable.insert("n1".into(), "Its standby has read_only.".into());
-        let change = SettingChange { name: "read_only".into(), before: Some("ON".into()), after: Some("OFF".into()) };
-        case.around.next_starts.insert("n2".into(), NextStart { changes: vec![change], ..NextStart::default() });
-    };
-    check(will_be_writable, "load-balancer", Verdict::Passed);
+    for (writer, heir, writable, verdict) in
+        [("n3", "n2", "n2", Verdict::Passed), ("n3", "n1", "n2", Verdict::Failed), ("n1", "n2", "n2", Verdict::Failed)]
+    {
+        let will_be_writable = |case: &mut Case| {
+            case.around.undrainable.insert(writer.into(), Undrainable { why: String::new(), heirs: vec![heir.into()] });
+            let (before, after) = (Some("ON".into()), Some("OFF".into()));
+            let changes = vec![SettingChange { name: "read_only".into(), before, after }];
+            case.around.next_starts.insert(writable.into(), NextStart { changes, ..NextStart::default() });
+        };
+        check(will_be_writable, "load-balancer", verdict);
+    }
 }
 
 #[test]

@@ -22,7 +22,7 @@ use tokio::task::JoinHandle;
 
 use super::dry_run::Course;
 use super::{config, ran, through};
-use crate::pinned::{JS_FRAMEWORKS, NODE, PYTHON_FRAMEWORKS};
+use crate::pinned::{JS_FRAMEWORKS, PYTHON_FRAMEWORKS};
 use crate::support::{Ran, Test, Tier, database, measured, program, rows_or, shared, writes_golden_files};
 
 /// The rows of the table that changes; `SCHEMA_TEST_ROWS` gives another number.
@@ -126,7 +126,7 @@ impl Framework {
         let (host, port) = (login.ip_or_hostname(), login.tcp_port());
         let place = |word: &str| match word {
             "PYTHON" => "/usr/bin/python3".into(),
-            "NODE" => NODE.join("bin/node"),
+            "NODE" => "node".into(),
             "FIRST" => FIRST.clone(),
             _ => word.strip_prefix("JS/").map_or(word.into(), |rest| JS_FRAMEWORKS.join(rest)),
         };

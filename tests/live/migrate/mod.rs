@@ -465,7 +465,9 @@ async fn what_was_refused_half_way_goes_on_there() -> Result<(), Error> {
     // The row is as wrong as before.
     ran(migrate(&sandbox, &command)).expect_code(6);
     sandbox.nodes()[1].execute_in("half", "update t set n = 1 where id = 59000").await?;
-    ran(migrate(&sandbox, &command)).expect_code(0);
+    // The run cannot tell this repair from a write that its fence would have rejected.
+    assert!(ran(migrate(&sandbox, &command)).expect_code(6).stderr.contains("--accept copied-meanwhile"));
+    ran(self::migrate(&sandbox, &["--accept", "no-rollback,copied-meanwhile"], &command)).expect_code(0);
     for node in sandbox.nodes() {
         node.value("set statement wsrep_sync_wait = 1 for select 1").await?;
         assert_eq!(node.value("select sum(n = 2) from half.t").await?.as_deref(), Some("60000"), "{}", node.name());

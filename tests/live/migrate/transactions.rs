@@ -22,6 +22,7 @@ pub fn tests() -> Vec<Test> {
         test!(Quick, a_repetition_without_autocommit_is_an_early_commit),
         test!(Quick, a_savepoint_begins_a_transaction),
         test!(Quick, a_rollback_leaves_no_row_changed),
+        test!(Full, a_rollback_erases_no_value_of_a_client),
         test!(Quick, chunks_defeat_no_setting_of_the_session),
         test!(Quick, rows_that_a_rollback_leaves_are_named_and_not_changed_twice),
         test!(Full, every_end_without_a_commit_strands_the_rows),
@@ -227,6 +228,22 @@ async fn a_rollback_leaves_no_row_changed() -> Result<(), Error> {
     send(&mut tool, &["UPDATE t SET twice = 2 * id", "COMMIT"]).await;
     assert_says(&deploy.exit(0).expect_code(0), &[" chunks", "so those columns are reset"]);
     assert_eq!(value(&sandbox, "SELECT SUM(twice = 2 * id) FROM tx_undone.t").await?, LARGE.to_string());
+    Ok(())
+}
+
+async fn a_rollback_erases_no_value_of_a_client() -> Result<(), Error> {
+    let sandbox = shared().await;
+    tables(&sandbox, "tx_spared", LARGE).await?;
+    let deploy = Deploy::start(&sandbox, "tx_spared", &[]);
+    let mut tool =
+        deploy.session(&["SET AUTOCOMMIT = 0", "ALTER TABLE t ADD at TIMESTAMP NULL ON UPDATE NOW(), ADD n INT"]).await;
+    send(&mut tool, &["UPDATE t SET n = id WHERE id % 20 = 0", "ROLLBACK"]).await;
+    assert_eq!(value(&sandbox, "SELECT COUNT(at) + COUNT(n) FROM tx_spared.t").await?, "0");
+    send(&mut tool, &["ALTER TABLE t DROP at, ADD s VARCHAR(9) DEFAULT 'none'"]).await;
+    sandbox.nodes()[0].connect().await?.query_drop("UPDATE tx_spared.t SET s = 'None' WHERE id = 1").await.unwrap();
+    send(&mut tool, &["UPDATE t SET s = id", "ROLLBACK"]).await;
+    assert_says(&deploy.exit(0).expect_code(7), &["which a reset would erase"]);
+    assert_eq!(value(&sandbox, "SELECT s FROM tx_spared.t WHERE id = 1").await?, "None");
     Ok(())
 }
 

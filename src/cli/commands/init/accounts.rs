@@ -141,7 +141,7 @@ fn kept_password(path: &Path) -> Result<SecretString, Failure> {
 /// A password that the plugins for simple and for cracked passwords take.
 fn generate_password() -> Result<SecretString, Failure> {
     let mut bytes = [0; 16];
-    getrandom::getrandom(&mut bytes)
+    getrandom::fill(&mut bytes)
         .map_err(|error| Failure::unobservable(format!("No password can be drawn: {error}. Nothing was changed.")))?;
     Ok(format!("Sc-{}", hex::encode(bytes)).into())
 }

@@ -1,6 +1,7 @@
 //! `schema init`.
 
 mod accounts;
+mod questions;
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -263,6 +264,8 @@ async fn configure_cluster(
         }
         draft = draft.after(before);
     }
+    let may_ask = !read_only && !args.consent.yes && at.known.as_deref().is_none_or(is_untouched);
+    draft.accept.extend(questions::ask(connector, &settings, may_ask).await?);
     output::print(&write(&draft, at, read_only)?)?;
     let typed = folder.join(TYPED_LOGIN_FILE);
     if is_replaced && std::fs::remove_file(&typed).is_ok() {

@@ -5,6 +5,7 @@ mod command_line;
 mod dry_run;
 
 use std::ffi::OsString;
+use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
@@ -62,6 +63,12 @@ pub(crate) struct Args {
     /// The databases that the dry run copies before the command starts. [default: all]
     #[arg(long, value_name = "NAME", value_delimiter = ',', requires = "dry_run")]
     databases: Vec<String>,
+    /// Let the command of a dry run connect to this TCP port too, besides the endpoint and the web; may be repeated.
+    #[arg(long, value_name = "PORT", value_delimiter = ',', requires = "dry_run")]
+    allow_port: Vec<u16>,
+    /// Let the command of a dry run connect anywhere. It changes the real cluster if it takes its address from its own settings.
+    #[arg(long, requires = "dry_run", conflicts_with = "allow_port")]
+    unconfined: bool,
     /// How to print the dry run. With `json`, the command's own output goes to standard error.
     #[arg(long, value_enum, default_value_t)]
     format: Format,
@@ -260,7 +267,7 @@ async fn start(
     let endpoint = open_endpoint(args, node, settings, None).await?;
     endpoint.add_unreplicated_tables(unreplicated?);
     migration.recall(&endpoint).await?;
-    let child = start_command(args, &endpoint)?;
+    let child = start_command(args, endpoint.address)?;
     Ok((endpoint, baseline, child))
 }
 
@@ -276,9 +283,9 @@ async fn open_endpoint(
 }
 
 /// Starts the command, where there is one.
-fn start_command(args: &Args, endpoint: &Endpoint) -> Result<Option<Child>, Failure> {
+fn start_command(args: &Args, endpoint: SocketAddr) -> Result<Option<Child>, Failure> {
     let Some((name, arguments)) = args.command.split_first() else { return Ok(None) };
-    let place = EndpointAddress::of(endpoint.address, std::env::var("DATABASE_URL").ok());
+    let place = EndpointAddress::of(endpoint, std::env::var("DATABASE_URL").ok());
     let mut command = Command::new(name);
     command.args(arguments.iter().map(|argument| place.fill_placeholders(argument)));
     command.env("MYSQL_HOST", &place.host).env("MYSQL_TCP_PORT", &place.port);

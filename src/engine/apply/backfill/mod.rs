@@ -186,7 +186,7 @@ async fn run_as_planned(cx: &mut Context<'_>, statements: &[&PlannedStatement]) 
             (_, Some(scope)) => match trial_run::run(cx, &mut open, &scope).await {
                 Ok(()) => chunks::run_in(cx, &mut open, &marks, &scope, None).await,
                 // In the server's own order of the rows there may be none.
-                Err(error) if error.code() == Some(server_error::DUP_ENTRY) && may_stay_whole(cx.plan, first) => {
+                Err(error) if error.code() == Some(server_error::DUP_ENTRY) && may_stay_whole(cx, first) => {
                     open.session.close().await;
                     attempts.objection = Some("a chunk would meet a duplicate key".to_owned());
                     continue;
@@ -256,8 +256,8 @@ fn withheld_text_error(statement: &PlannedStatement, mark: Option<Mark>) -> Clus
 }
 
 /// Whether a statement that cannot run in chunks may be sent as one transaction.
-fn may_stay_whole(plan: &Plan, statement: &PlannedStatement) -> bool {
-    statement.rows().is_none_or(|rows| !rows.large) || plan.accepts(crate::plan::LARGE_WRITE_SET)
+fn may_stay_whole(cx: &Context<'_>, statement: &PlannedStatement) -> bool {
+    statement.rows().is_none_or(|rows| !rows.large) || cx.accepts(crate::plan::LARGE_WRITE_SET)
 }
 
 /// The dialect that the migration's SET statements have left for a statement.
@@ -289,13 +289,13 @@ async fn scope_if_chunked<'a>(
     }
     let mut objection = Box::pin(objections::why_not_chunkable(&mut cx.nodes, cx.plan, open, statement)).await?;
     if objection.is_none() && !is_planned {
-        objection = Box::pin(objections::why_not_unplanned(&mut cx.nodes, cx.plan, rows)).await?;
+        objection = Box::pin(objections::why_not_unplanned(cx, rows)).await?;
     }
     let Some(why) = objection else { return Ok(Some(scope)) };
-    if !may_run_whole && !may_stay_whole(cx.plan, statement) {
+    if !may_run_whole && !may_stay_whole(cx, statement) {
         return Err(ClusterError::Unsupported(format!(
             "Statement {} was not sent. It cannot run in chunks, because {why}. As one transaction it would hold the \
-             whole cluster up. End the run with `schema abort`, and apply the rest with --accept {}.",
+             whole cluster up. To accept the wait: `schema resume --accept {}`.",
             statement.index,
             crate::plan::LARGE_WRITE_SET
         )));
@@ -356,7 +356,7 @@ async fn transaction(
         };
         let is_explicit = statement.rows().is_some_and(|rows| rows.transaction.is_some());
         match done.await {
-            Ok(outcome) => match TooLarge::of(cx.plan, statement, &outcome, may_be_chunked) {
+            Ok(outcome) => match TooLarge::of(cx, statement, &outcome, may_be_chunked) {
                 Some(too_large) => return Ok(Err(too_large)),
                 None => {
                     // An archived row counts once.

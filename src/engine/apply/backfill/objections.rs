@@ -4,6 +4,7 @@ use super::dialect_of;
 use crate::cluster::facts::written::written_among;
 use crate::cluster::{ClusterError, Session};
 use crate::dml::{Head, Verb, assigned_by_trigger};
+use crate::engine::apply::context::Context;
 use crate::engine::apply::context::migration_session::MigrationSession;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::planner::ChunkCandidate;
@@ -85,15 +86,13 @@ pub(super) async fn why_not_chunkable(
 }
 
 /// Why a statement that the plan has taken for small must not run in chunks: they would have raised a question.
-pub(super) async fn why_not_unplanned(
-    nodes: &mut Nodes,
-    plan: &Plan,
-    rows: &RowWork,
-) -> Result<Option<String>, ClusterError> {
+pub(super) async fn why_not_unplanned(cx: &mut Context<'_>, rows: &RowWork) -> Result<Option<String>, ClusterError> {
     if let Trial::Impossible(why) = &rows.trial
-        && !plan.accepts(NO_ROLLBACK)
+        && !cx.accepts(NO_ROLLBACK)
     {
-        return Ok(Some(format!("no trial can show that it will not fail half-way, because {why}")));
+        return Ok(Some(format!(
+            "no trial can show that it will not fail half-way, because {why} (`--accept {NO_ROLLBACK}` takes chunks all the same)"
+        )));
     }
     if !rows.needs_fence {
         return Ok(None);
@@ -101,10 +100,12 @@ pub(super) async fn why_not_unplanned(
     if rows.standby_fence.is_empty() {
         return Ok(Some("they would need a fence, and no triggers are possible".to_owned()));
     }
-    let unaccepted = rows.standby_fence.iter().filter(|_| !plan.accepts(WRITES_REJECTED));
-    let written =
-        written_among(nodes.writer_observer().await?, &unaccepted.map(|it| (it.clone(), 0.0)).collect()).await?;
-    Ok(written.first().map(|table| format!("they would need a fence on {table}, which clients write to")))
+    let unaccepted = rows.standby_fence.iter().filter(|_| !cx.accepts(WRITES_REJECTED));
+    let unaccepted = unaccepted.map(|it| (it.clone(), 0.0)).collect();
+    let written = written_among(cx.nodes.writer_observer().await?, &unaccepted).await?;
+    Ok(written.first().map(|table| {
+        format!("they would need a fence on {table}, which clients write to (`--accept {WRITES_REJECTED}` allows that)")
+    }))
 }
 
 /// Whether `sql_safe_updates` is on, and the statement scans a table. A chunk's key range would satisfy the setting.

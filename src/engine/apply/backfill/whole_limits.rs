@@ -5,7 +5,8 @@
 
 use super::retries::Retries;
 use crate::cluster::{ClusterError, Outcome};
-use crate::plan::{LARGE_WRITE_SET, MAX_ROWS_PER_TRANSACTION, Plan, PlannedStatement};
+use crate::engine::apply::context::Context;
+use crate::plan::{LARGE_WRITE_SET, MAX_ROWS_PER_TRANSACTION, PlannedStatement};
 use crate::text::thousands;
 
 /// A statement has changed more rows than one write set may hold. Its transaction must be rolled back.
@@ -17,7 +18,7 @@ pub(super) struct TooLarge {
 impl TooLarge {
     /// Holds the server's count against the policy. `may_be_chunked`: the run would go on in chunks.
     pub(super) fn of(
-        plan: &Plan,
+        cx: &Context<'_>,
         statement: &PlannedStatement,
         outcome: &Outcome,
         may_be_chunked: bool,
@@ -30,7 +31,7 @@ impl TooLarge {
             most if may_be_chunked => most,
             // An INSERT that lists its rows holds no surprise. Without a table's size the plan has promised nothing.
             _ if work.whole.is_none() && work.parts.is_none() => return None,
-            _ if statement.estimate.rows.is_none() || plan.accepts(LARGE_WRITE_SET) => return None,
+            _ if statement.estimate.rows.is_none() || cx.accepts(LARGE_WRITE_SET) => return None,
             _ => MAX_ROWS_PER_TRANSACTION,
         };
         (rows > most).then_some(Self { statement: statement.index, rows })
@@ -39,7 +40,7 @@ impl TooLarge {
     pub(super) fn into_error(self, why_whole: Option<&str>) -> ClusterError {
         ClusterError::Unsupported(format!(
             "Statement {} was rolled back. It changes {} rows, more than the plan expected, and as one transaction it would \
-             hold the whole cluster up.{} Apply the rest anew, or accept the wait: --accept {LARGE_WRITE_SET}.",
+             hold the whole cluster up.{} To accept the wait: `schema resume --accept {LARGE_WRITE_SET}`.",
             self.statement,
             thousands(self.rows),
             why_no_chunks_sentence(why_whole),

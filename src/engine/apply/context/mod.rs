@@ -62,6 +62,11 @@ pub(crate) struct Context<'a> {
 }
 
 impl<'a> Context<'a> {
+    /// Whether the plan has accepted this code, or the `resume` that drives the run.
+    pub(crate) fn accepts(&self, code: &str) -> bool {
+        self.plan.accepts(code) || self.watcher.answers.iter().any(|answer| answer == code)
+    }
+
     pub(crate) fn new(run: ActiveRun<'a>, plan: &'a Plan, mut nodes: Nodes) -> Self {
         nodes.speller.accepts_hang = plan.accepts(CLUSTER_HANG);
         nodes.accepted.clone_from(&plan.accepted);

@@ -58,6 +58,12 @@ impl Nodes {
             false => Ok(Vec::new()),
         };
         for (node, threads) in self.on_all(look).await.into_iter().enumerate() {
+            // The count at the start may have failed on this node.
+            if let (name, Ok(found @ [_, ..])) = (self.name(node), threads.as_deref()) {
+                self.threads_at_start
+                    .iter_mut()
+                    .for_each(|all| _ = all.entry(name.clone()).or_insert(found.len() as u64));
+            }
             let Err(error) = async { self.stop_threads(node, threads?).await }.await else { continue };
             let is_lasting = error.is_denied() || matches!(error, ClusterError::Unsupported(_));
             let name = self.name(node);

@@ -10,7 +10,7 @@ use crate::dml::Chunks;
 use crate::engine::apply::backfill::cells::{decided_columns, named_columns};
 use crate::engine::apply::backfill::ranges::{Key, keys, keys_in};
 use crate::engine::apply::context::migration_session::MigrationSession;
-use crate::engine::apply::step::row_digest::row_digest;
+use crate::engine::apply::step::row_digest::summable_digest;
 use crate::plan::{Replay, ReplayedUpdate};
 use crate::sql::{Dialect, TableName, quote_name};
 
@@ -38,7 +38,7 @@ impl<'a> ScratchCopy<'a> {
             target,
             copied: Vec::from_iter(copied.iter().map(|column| quote_name(&column.name))).join(", "),
             counter: counter.map_or_else(String::new, |it| format!("({} {} NULL)", quote_name(&it.name), it.data_type)),
-            digest: row_digest(decided_columns(table, replay, target, dialect).into_iter()),
+            digest: summable_digest(decided_columns(table, replay, target, dialect).into_iter()),
         }
     }
 

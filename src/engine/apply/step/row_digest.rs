@@ -12,8 +12,18 @@ pub(crate) fn row_text<'c>(columns: impl Iterator<Item = &'c Column>) -> String 
 }
 
 /// A checksum of these columns of a row. No value is copied for it, so it may be longer than `max_allowed_packet` allows.
-/// Callers add these up. CRC32 is linear, so its sum would survive some exchanges of values between rows.
+/// Stopped runs have stored these, so the formula stays.
 pub(crate) fn row_digest<'c>(columns: impl Iterator<Item = &'c Column>) -> String {
-    let part = |column: &Column| format!(", IFNULL(MD5({}), -1)", stored(&column.data_type, &quote_name(&column.name)));
-    format!("CAST(CONV(LEFT(MD5(CONCAT_WS(',', 0{})), 15), 16, 10) AS UNSIGNED)", String::from_iter(columns.map(part)))
+    hashed("CRC32", columns)
+}
+
+/// A digest to add up over rows. CRC32 is linear, so a sum of [`row_digest`] survives some exchanges of values between rows.
+pub(crate) fn summable_digest<'c>(columns: impl Iterator<Item = &'c Column>) -> String {
+    format!("CAST(CONV(LEFT({}, 15), 16, 10) AS UNSIGNED)", hashed("MD5", columns))
+}
+
+fn hashed<'c>(hash: &str, columns: impl Iterator<Item = &'c Column>) -> String {
+    let part =
+        |column: &Column| format!(", IFNULL({hash}({}), -1)", stored(&column.data_type, &quote_name(&column.name)));
+    format!("{hash}(CONCAT_WS(',', 0{}))", String::from_iter(columns.map(part)))
 }

@@ -10,6 +10,7 @@ use crate::cluster::{ClusterError, Session, ignore_server_error};
 use crate::ddl::handler::STALE_CLIENT_LOCK;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::sender::Sender;
+use crate::engine::runtime::process_list::close_if_idle;
 use crate::engine::shadow_table::own_triggers::last_loaded;
 use crate::server_error;
 use crate::sql::TableName;
@@ -52,13 +53,12 @@ pub(crate) async fn run_on_all_nodes(nodes: &mut Nodes) {
 }
 
 /// Closes the connection that a trigger has marked as stale. Its client prepares its statements anew in the next one.
+/// A statement that runs may commit, and its client would not learn of that, so a busy connection waits for a later look.
 async fn close_stale(observer: &mut Session) -> Result<Option<(u64, bool)>, ClusterError> {
     let holder =
         observer.query(&format!("SELECT IS_USED_LOCK('{STALE_CLIENT_LOCK}')")).await?.scalar::<Option<u64>>()?;
     let Some(thread) = holder.flatten() else { return Ok(None) };
-    let killed = observer.query_all(&format!("KILL CONNECTION {thread}")).await;
-    let has_ended = killed.as_ref().is_err_and(|error| error.code() == Some(server_error::NO_SUCH_THREAD));
-    Ok(Some((thread, ignore_server_error(killed)?.is_some() || has_ended)))
+    Ok(Some((thread, ignore_server_error(close_if_idle(observer, thread, None).await)? == Some(true))))
 }
 
 /// The tables of which the next client would get a broken instance. Such a one lacks the triggers after the broken one.

@@ -1,14 +1,14 @@
 //! One checksum for each column of a source that a migration tool reads. It shows whether the column has changed since.
 
 use crate::cluster::{ClusterError, Session};
-use crate::engine::apply::step::row_digest::row_digest;
+use crate::engine::apply::step::row_digest::summable_digest;
 use crate::engine::apply::step::value_proof::PROVE_WITHIN;
 use crate::plan::SourceColumn;
 
 /// The query for the checksums of some columns of one table. Each covers the key too, and so rows that come or go.
 pub(crate) fn query(sources: &[SourceColumn]) -> String {
     let checksum = |source: &SourceColumn| {
-        format!("CONCAT(COUNT(*), ' ', IFNULL(SUM({}), 0))", row_digest(source.key.iter().chain([&source.column])))
+        format!("CONCAT(COUNT(*), ' ', IFNULL(SUM({}), 0))", summable_digest(source.key.iter().chain([&source.column])))
     };
     let table = sources.first().map(|source| source.table.quoted()).unwrap_or_default();
     format!("SELECT {} FROM {table}", Vec::from_iter(sources.iter().map(checksum)).join(", "))

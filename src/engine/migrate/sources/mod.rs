@@ -372,13 +372,17 @@ impl<'a> Sources<'a> {
                     ));
                 }
                 Err(found) => {
-                    let then =
-                        "This statement would lose such writes. Stop the writers, and bring their writes over first.";
+                    let then = "This statement would lose such writes. Stop the writers, and bring their writes over first. `schema apply` sees both statements, and guards the time between them.";
                     care.conditions.push((COPIED_MEANWHILE, format!("{found} {then}")));
                     care.at_risk.extend(sources.into_iter().map(|source| source.id));
                 }
             }
         }
+    }
+
+    /// The number that a query gives, with all that clients have committed.
+    pub(super) async fn count(&self, query: &str) -> Result<u64, ClusterError> {
+        self.probe.count(query).await
     }
 
     async fn check_targets_and_keys(&mut self, care: &mut Care) -> Result<(), ClusterError> {

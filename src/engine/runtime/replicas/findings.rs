@@ -4,7 +4,8 @@ use super::filters::sample_discard_names;
 use super::{Audience, find_audience};
 use crate::cluster::Connector;
 use crate::ddl::ast::Kind;
-use crate::plan::check::{Finding, NOT_IN_BINLOG, Verdict};
+use crate::plan::check::{Finding, NOT_IN_BINLOG, REPLICATION_STOPS, Verdict};
+use crate::plan::site_answers::SiteQuestion;
 use crate::plan::{Plan, PlannedStatement, WRITE_STALL};
 use crate::reason_code::ReasonCode;
 
@@ -22,24 +23,26 @@ pub(crate) async fn on_readers(plan: &Plan, named: &[String], connector: &Connec
     let audience = Box::pin(find_audience(connector, named)).await;
     let mut found = if swaps { audience.on_copies(plan) } else { Vec::new() };
     if has_own_domain {
-        found.extend(audience.on_domain_filters(plan));
+        found.extend(audience.on_own_domain(plan));
+    }
+    if !swaps && plan.rolls() {
+        let harm = "With DO_DOMAIN_IDS it would skip this change, and with parallel threads it could stop.";
+        found.extend(audience.on_unseen(plan, harm));
     }
     for statement in &plan.statements {
         let is_swap = statement.effect.kind == Kind::TruncateTable
             && (statement.drops_node_by_node() || has_connected_tables(statement));
         if statement.drops_node_by_node() {
-            found.extend(audience.on_large_drop(statement));
+            found.extend(audience.on_large_drop(plan, statement));
         } else if is_swap {
-            found.extend(audience.unseen.iter().map(|why| {
-                let saw = format!(
-                    "{why} If it filters by table, statement {} stops it, unless the connected tables are idle.",
-                    statement.index
-                );
-                Finding::new(CHECK, Verdict::Warned, saw, NAME_REPLICA_ADVICE)
-            }));
+            let harm = format!(
+                "If it filters by table, statement {} stops it, unless the connected tables are idle.",
+                statement.index
+            );
+            found.extend(audience.on_unseen(plan, &harm));
         }
         if is_swap {
-            found.extend(audience.on_hidden_truncate(statement));
+            found.extend(audience.on_hidden_truncate(plan, statement));
         }
     }
     if swaps || plan.statements.iter().any(has_connected_tables) {
@@ -53,21 +56,30 @@ fn has_connected_tables(statement: &PlannedStatement) -> bool {
     statement.reasons.iter().any(|reason| reason.is(ReasonCode::ConnectedTables))
 }
 
+/// The finding for a harm to a replica that only its administrator can rule out.
+fn unless_answered(plan: &Plan, saw: String, otherwise: &str) -> Finding {
+    match SiteQuestion::Replicas.is_answered(plan) {
+        true => Finding::new(CHECK, Verdict::Warned, saw, otherwise),
+        false => SiteQuestion::Replicas.ask(plan, CHECK, saw, otherwise),
+    }
+}
+
 impl Audience {
+    fn on_unseen(&self, plan: &Plan, harm: &str) -> Vec<Finding> {
+        self.unseen.iter().map(|why| unless_answered(plan, format!("{why} {harm}"), NAME_REPLICA_ADVICE)).collect()
+    }
+
     fn on_copies(&self, plan: &Plan) -> Vec<Finding> {
         const INCOMPLETE_DUMP_WARNING: &str = "A dump that begins there during the copy can lack rows.";
-        let mut found = Vec::new();
-        for why in &self.unseen {
-            let saw = format!("{why} {INCOMPLETE_DUMP_WARNING} A filter by table there can stop its replication.");
-            found.push(Finding::new(CHECK, Verdict::Warned, saw, NAME_REPLICA_ADVICE));
-        }
+        let harm = format!("{INCOMPLETE_DUMP_WARNING} A filter by table there can stop its replication.");
+        let mut found = self.on_unseen(plan, &harm);
         for replica in &self.reached {
             let name = &replica.server.name;
             if replica.stays_behind() {
                 let saw = format!(
                     "The replica {name} is stopped or delayed, so the swap does not wait for it. {INCOMPLETE_DUMP_WARNING}"
                 );
-                found.push(Finding::new(CHECK, Verdict::Warned, saw, ""));
+                found.push(unless_answered(plan, saw, ""));
             }
             for table in plan.statements.iter().flat_map(|statement| statement.shadow_tables()) {
                 if let Some(advice) = replica.remedy(
@@ -91,31 +103,40 @@ impl Audience {
     }
 
     /// What runs node by node is logged in a GTID domain of its own.
-    fn on_domain_filters(&self, plan: &Plan) -> impl Iterator<Item = Finding> {
-        let verdict = if plan.accepts(NOT_IN_BINLOG) { Verdict::Warned } else { Verdict::Failed };
-        self.reached.iter().filter(|replica| replica.skips_own_domain()).map(move |replica| {
-            let saw = format!(
-                "The replica {} has DO_DOMAIN_IDS, so it would skip this change without an error.",
-                replica.server.name
-            );
-            let advice = format!(
-                "Use IGNORE_DOMAIN_IDS there instead. Or add --accept {NOT_IN_BINLOG}, and make the change there by hand."
-            );
-            Finding::new(CHECK, verdict, saw, advice)
-        })
+    fn on_own_domain(&self, plan: &Plan) -> Vec<Finding> {
+        let mut found = Vec::new();
+        for replica in &self.reached {
+            let name = &replica.server.name;
+            if replica.skips_own_domain() {
+                let saw =
+                    format!("The replica {name} has DO_DOMAIN_IDS, so it would skip this change without an error.");
+                let advice = "Use IGNORE_DOMAIN_IDS there instead, or make the change there by hand.";
+                found.push(Finding::harm(CHECK, plan, NOT_IN_BINLOG, saw, advice));
+            }
+            if replica.reorders_domains {
+                let saw = format!(
+                    "The replica {name} applies GTID domains side by side, so rows may overtake the statement that they need."
+                );
+                let advice = "Set slave_parallel_mode=minimal there until the run has ended.";
+                found.push(Finding::harm(CHECK, plan, REPLICATION_STOPS, saw, advice));
+            }
+        }
+        found
     }
 
-    fn on_large_drop(&self, statement: &PlannedStatement) -> Vec<Finding> {
+    fn on_large_drop(&self, plan: &Plan, statement: &PlannedStatement) -> Vec<Finding> {
         let as_written = format!("Or send the statement as written: `--method toi --accept {WRITE_STALL}`.");
-        let (if_unseen, harm) = match statement.effect.kind {
-            Kind::TruncateTable => (Verdict::Unseen, "would stop"),
-            _ => (Verdict::Warned, "would keep the table"),
-        };
+        let is_truncate = statement.effect.kind == Kind::TruncateTable;
+        let harm = if is_truncate { "would stop" } else { "would keep the table" };
         let renames = format!("Statement {} renames its table away", statement.index);
         let mut found = Vec::new();
         for why in &self.unseen {
             let saw = format!("{why} {renames}, so a replica that filters by table {harm}.");
-            found.push(Finding::new(CHECK, if_unseen, saw, format!("{NAME_REPLICA_ADVICE} {as_written}")));
+            let advice = format!("{NAME_REPLICA_ADVICE} {as_written}");
+            found.push(match is_truncate {
+                true => Finding::new(CHECK, Verdict::Unseen, saw, advice),
+                false => unless_answered(plan, saw, &advice),
+            });
         }
         for replica in &self.reached {
             if let Some(remedy) =
@@ -131,13 +152,13 @@ impl Audience {
         found
     }
 
-    fn on_hidden_truncate(&self, statement: &PlannedStatement) -> Option<Finding> {
+    fn on_hidden_truncate(&self, plan: &Plan, statement: &PlannedStatement) -> Option<Finding> {
         let saw = format!(
             "{} For statement {} it may get a RENAME of an empty table, and no TRUNCATE event.",
             self.describe_non_server_readers()?,
             statement.index
         );
-        Some(Finding::new(CHECK, Verdict::Warned, saw, "Empty the table for its consumers too, or write DELETE."))
+        Some(Finding::harm(CHECK, plan, NOT_IN_BINLOG, saw, "Empty the table for its consumers too, or write DELETE."))
     }
 
     fn on_named_tables(&self, plan: &Plan) -> Option<Finding> {

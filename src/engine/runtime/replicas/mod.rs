@@ -22,6 +22,8 @@ pub(crate) struct Replica {
     server_id: u64,
     /// It is a Galera node, and so runs what stands in `/*!99997 .. */`.
     has_galera: bool,
+    /// It applies the transactions of different GTID domains side by side.
+    reorders_domains: bool,
     /// Its SHOW ALL SLAVES STATUS when it was found.
     status: Rows,
     /// Its node, and where that node's binary log stood then. `None` if it reads from another server.
@@ -32,12 +34,13 @@ impl Replica {
     async fn open(connector: &Connector, address: String) -> Result<Self, ClusterError> {
         let server = at_address(address)?;
         let mut session = connector.session(&server).await?;
-        const IDENTITY: &str =
-            "SELECT @@server_id, COUNT(*) FROM information_schema.innodb_trx; SELECT 0 /*!99997 + 1 */";
-        let [id, has_galera] = session.query_sets(IDENTITY).await?;
+        const IDENTITY: &str = "SELECT @@server_id, COUNT(*) FROM information_schema.innodb_trx; SELECT 0 /*!99997 + 1 */; \
+                                SELECT @@slave_parallel_threads > 0 AND @@slave_parallel_mode NOT IN ('none', 'minimal')";
+        let [id, has_galera, is_parallel] = session.query_sets(IDENTITY).await?;
+        let reorders_domains = is_parallel.scalar()? == Some(true);
         let (server_id, has_galera) = (id.scalar()?.unwrap_or(0), has_galera.scalar()? == Some(true));
         let status = session.query(STATUS).await?;
-        Ok(Self { server, session, server_id, has_galera, status, source_position: None })
+        Ok(Self { server, session, server_id, has_galera, reorders_domains, status, source_position: None })
     }
 
     /// Whether it has applied all that its source had at its `earlier` position, or else when it was found.

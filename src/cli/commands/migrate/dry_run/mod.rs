@@ -1,5 +1,6 @@
 //! `schema migrate --dry-run`.
 
+mod confine;
 mod json;
 mod page;
 
@@ -16,6 +17,10 @@ use crate::engine::Signals;
 use crate::engine::migrate::{Baseline, DryRun, Terms, choose_node};
 use crate::failure::{ExitCode, Failure};
 use crate::report::printable;
+use confine::Confinement;
+
+const CONFINED: &str =
+    "A dry run keeps the command from other servers. If it needs one, give `--allow-port` or `--unconfined`.";
 
 /// Runs the command against a throwaway server, and prints what the real run would do. Exit 3 where it would be refused.
 pub(super) async fn run(
@@ -31,7 +36,12 @@ pub(super) async fn run(
     let baseline = Baseline::read(connector, settings, &node).await;
     let mut endpoint = open_endpoint(args, node, settings, Some(dry_run.target())).await?;
     dry_run.recall(&args.command_line().ok_or_else(stopped)?, &endpoint).await?;
-    let mut child = start_command(args, &endpoint)?.ok_or_else(stopped)?;
+    let confinement = match args.unconfined {
+        true => Confinement::NONE,
+        false => Confinement::to_ports([&args.allow_port[..], &[endpoint.address.port()]].concat(), connector).await?,
+    };
+    let address = endpoint.address;
+    let mut child = confinement.start(|| start_command(args, address))?.ok_or_else(stopped)?;
     let code = loop {
         tokio::select! {
             biased;
@@ -50,7 +60,11 @@ pub(super) async fn run(
         baseline.check(connector, &seen, &[]).await.map_or(Ok(()), Err)?;
     }
     if !seen.any_client {
-        return Err(Failure::unobservable(format!("{} The dry run has seen nothing.", super::NO_CLIENT)));
+        let failure = Failure::unobservable(format!("{} The dry run has seen nothing.", super::NO_CLIENT));
+        return Err(if args.unconfined { failure } else { failure.hint(CONFINED) });
+    }
+    if code != 0 && !args.unconfined {
+        output::note(CONFINED);
     }
     let forecast = dry_run.end(code, ended, &endpoint)?;
     let next = (code == 0 && !forecast.has_refusal()).then(|| terms.next(forecast.questions(), &seen));

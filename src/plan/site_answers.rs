@@ -1,0 +1,50 @@
+//! The questions about a site that the servers may be unable to answer. `accept` in `[policy]` answers each once and for all.
+
+use super::check::{Finding, REPLICATION_STOPS, Verdict};
+use super::{LOCK_RELEASED, Plan};
+
+/// The `--accept` code for triggers on a table whose clients draw numbers by `LAST_INSERT_ID(expr)`.
+pub(crate) const INSERT_ID_LOST: &str = "insert-id-lost";
+
+/// What only the people of a site may know.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum SiteQuestion {
+    InsertIds,
+    NamedLocks,
+    Replicas,
+}
+
+impl SiteQuestion {
+    pub(crate) const ALL: [Self; 3] = [Self::InsertIds, Self::NamedLocks, Self::Replicas];
+
+    pub(crate) const fn code(self) -> &'static str {
+        match self {
+            Self::InsertIds => INSERT_ID_LOST,
+            Self::NamedLocks => LOCK_RELEASED,
+            Self::Replicas => REPLICATION_STOPS,
+        }
+    }
+
+    /// What the answer states.
+    pub(crate) const fn claim(self) -> &'static str {
+        match self {
+            Self::InsertIds => "no application draws numbers by LAST_INSERT_ID(expr)",
+            Self::NamedLocks => "no application relies on GET_LOCK",
+            Self::Replicas => "such replicas have no filters or parallel threads, and give no dumps during a run",
+        }
+    }
+
+    pub(crate) fn is_answered(self, plan: &Plan) -> bool {
+        plan.accepts(self.code()) || plan.policy.accept.iter().any(|code| code == self.code())
+    }
+
+    /// The finding that asks. `otherwise` says how the run could see for itself.
+    pub(crate) fn ask(self, plan: &Plan, check: &str, saw: impl Into<String>, otherwise: &str) -> Finding {
+        let (code, claim) = (self.code(), self.claim());
+        let codes = Vec::from_iter(plan.policy.accept.iter().map(String::as_str).chain([code]));
+        let advice = format!(
+            "If {claim}, add --accept {code}, or write this under [policy] in schema.toml: accept = {codes:?}. {otherwise}"
+        );
+        Finding { is_question: true, ..Finding::new(check, Verdict::Failed, saw, advice.trim_end()) }
+    }
+}
