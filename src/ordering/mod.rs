@@ -61,5 +61,13 @@ pub(crate) fn hang_warning(written: &TableName) -> String {
     )
 }
 
+/// The same for a statement that lasts, although nobody writes to the `connected` table now.
+pub(crate) fn long_hang_warning(connected: &TableName) -> String {
+    format!(
+        "By a server bug, one write to {connected} during this statement can hang the whole cluster. If nobody writes to the tables \
+         that foreign keys or triggers connect with its table, add --accept {CLUSTER_HANG}."
+    )
+}
+
 /// Files of up to this size are deleted in about the time that a RENAME takes.
 pub(crate) const SMALL_FILE_BYTES: u64 = 16 << 20;

@@ -99,7 +99,7 @@ pub struct Ending {
 pub(super) fn ending(plan: &RunPlan, state: &State) -> Ending {
     let left = left_behind(plan, state);
     let (text, error) = state.fault.clone().map(|fault| (fault.text, fault.error)).unwrap_or_default();
-    Ending {
+    let ending = Ending {
         outcome: outcome(plan, state),
         text,
         error,
@@ -109,7 +109,12 @@ pub(super) fn ending(plan: &RunPlan, state: &State) -> Ending {
         keeps_copy: keeps_copy(plan, state),
         way_on: state.fault.as_ref().map(|fault| fault.way_on).unwrap_or_default(),
         statements: state.results(plan),
+    };
+    if ending.outcome != Outcome::Resumable || state.fault.as_ref().is_none_or(|it| it.kind != FaultKind::LeaseLost) {
+        return ending;
     }
+    let left = vec!["This process cannot know what is left, because another may have gone on with the run.".to_owned()];
+    Ending { left, keeps_copy: false, way_on: WayOn::Look, statements: Vec::new(), ..ending }
 }
 
 fn keeps_copy(plan: &RunPlan, state: &State) -> bool {

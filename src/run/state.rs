@@ -138,6 +138,8 @@ pub enum WayOn {
     Abort,
     /// The text offers several commands. Each loses something, so none is the next step.
     Choose,
+    /// Another process has taken the run over.
+    Look,
 }
 
 impl Fault {

@@ -22,7 +22,7 @@ numbers = itertools.count(1)
 def configure(platform):
     nodes = ", ".join(f'{{ name = "{pod}", address = "{pod}.db-internal.{platform.name}.svc" }}' for pod in PODS)
     (HOME / "schema.toml").write_text(
-        f'[cluster]\nnodes = [{nodes}]\nuser = "dba"\npassword_file = "password"\n[policy]\nsettle = "1s"\nmax_stall = "1ms"\n'
+        f'[cluster]\nnodes = [{nodes}]\nuser = "dba"\npassword_file = "password"\n[policy]\naccept = ["insert-id-lost", "lock-released"]\nsettle = "1s"\nmax_stall = "1ms"\n'
         f'[[balancer]]\nkind = "kubernetes"\naddress = "{platform.name}/db"\n'
     )
     (ACCOUNT / "token").write_text(kubectl(f"-n {platform.name} create token schema"))

@@ -18,7 +18,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::{Pid, pipe2};
 
 use crate::running::{assert_all_home, assert_equal, cluster, definition, settings};
-use crate::support::{PATIENCE, Ran, Test, database, program, until};
+use crate::support::{PATIENCE, POLICY, Ran, Test, database, program, until};
 
 /// The tests of this area.
 pub fn tests() -> Vec<Test> {
@@ -42,9 +42,9 @@ pub fn tests() -> Vec<Test> {
 pub fn quick_config(sandbox: &Sandbox) -> tempfile::NamedTempFile {
     let toml = std::fs::read_to_string(sandbox.schema_toml()).unwrap();
     let (before, _) = toml.split_once("[policy]").unwrap();
-    let policy = "[policy]\nmax_stall = \"5s\"\ndrain_timeout = \"10s\"\nafter_drain_timeout = \"close-idle\"\nsettle = \"0s\"\n";
+    let policy = "max_stall = \"5s\"\ndrain_timeout = \"10s\"\nafter_drain_timeout = \"close-idle\"\nsettle = \"0s\"\n";
     let file = tempfile::Builder::new().suffix(".toml").tempfile().unwrap();
-    std::fs::write(file.path(), format!("{before}{policy}")).unwrap();
+    std::fs::write(file.path(), format!("{before}{POLICY}{policy}")).unwrap();
     file
 }
 

@@ -3,7 +3,7 @@
 use galera_schema::sandbox::Error;
 
 use crate::folders::assert_says;
-use crate::support::{Test, all_caught_up, database, schema, schema_with, shared};
+use crate::support::{POLICY, Test, all_caught_up, database, schema, schema_with, shared};
 use crate::terminal::Terminal;
 
 pub fn tests() -> Vec<Test> {
@@ -77,7 +77,7 @@ async fn the_sql_with_two_accounts() -> Result<(), Error> {
     for (file, text) in [
         ("look.cnf", "[client]\nuser=looker\npassword=look".to_owned()),
         ("change.cnf", format!("[client]\nuser=schema\npassword={password}")),
-        ("schema.toml", format!("[cluster]\nnode = '{}'\n{accounts}", node.address())),
+        ("schema.toml", format!("[cluster]\nnode = '{}'\n{accounts}\n{POLICY}", node.address())),
     ] {
         std::fs::write(folder.path().join(file), text).unwrap();
     }

@@ -47,7 +47,7 @@ pub enum Doubt {
     Unconfirmed,
     /// It is the last of its session that was recorded.
     LastRecorded,
-    /// It has not come again, but a new row change of its table has, before the statement whose question stopped the tool.
+    /// It has not come again, but a new row change of its table has.
     OtherValues,
 }
 

@@ -22,7 +22,7 @@
 //! | the tool needs its result | a `CALL` that returned rows, `RETURNING`, a statement that sets variables |
 //! | `migrate` was killed while it committed | look at the rows before you answer |
 //!
-//! It also asks if its own question has stopped the tool, and a table of the pending step now gets a row change with other values.
+//! It also asks if a table of the pending step now gets a row change with other values.
 //!
 //! A schema change that the server would reject now is skipped without a question. After a cleanup by hand, the schema changes of
 //! the failed step run again if the server accepts them.
@@ -187,20 +187,21 @@ impl Sequence {
         Some(Verdict::InDoubt(place, doubt))
     }
 
-    /// The verdict on a new row change of these tables. After a question of `migrate`, the tool begins its step again although all
-    /// of it up to there has run. A loop then reads what it has written, and sends other values.
+    /// The verdict on a new row change of these tables. The tool begins its unfinished step again, and may send the same change in
+    /// another text: with the present time in it, or from a loop that reads what it has written.
     fn verdict_on_new_write(&self, memory: usize, tables: &[String], queried: &Queried) -> Option<Verdict> {
-        self.memory.stop.as_ref().filter(|stop| stop.needs_consent && self.memory.is_own)?;
+        if !self.memory.is_own {
+            return None;
+        }
+        // After a question of `migrate`, all of the step up to there has run, however many statements it now takes.
+        let has_run_whole = self.memory.stop.as_ref().is_some_and(|stop| stop.needs_consent);
         let noted = self.followed_by_note(queried);
         let is_pending = |(at, one): &(usize, &Completed)| {
             let is_data = |write: &Write| {
-                // A loop sends the values that it has computed as constants.
-                !write.reads_rows
-                    && write.tables.iter().any(|table| tables.contains(table))
-                    && !self.is_bookkeeping(write, queried)
+                write.tables.iter().any(|table| tables.contains(table)) && !self.is_bookkeeping(write, queried)
             };
             // Where each earlier row change has come again, a further one is just new.
-            let is_missing = !self.passed.contains(at) || self.on_other_values.is_some();
+            let is_missing = !self.passed.contains(at) || has_run_whole && self.on_other_values.is_some();
             one.digest.is_some()
                 && is_missing
                 && !one.undone

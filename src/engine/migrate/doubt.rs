@@ -44,8 +44,8 @@ fn explain_doubt(doubt: Doubt) -> &'static str {
             "An earlier start has sent this same statement, and it is unknown whether it was committed. Look at the rows."
         }
         Doubt::OtherValues => {
-            "An earlier start has changed this table in the same step, with other values. If the tool computes them from the rows, \
-             it is about to change these rows twice. The answer holds for all such row changes of this step."
+            "An earlier start has changed this table in the same step, with other values. If this is the same change in another text, \
+             the tool is about to change these rows twice. The answer holds for all such row changes of this step."
         }
         Doubt::LastRecorded => {
             "An earlier start has run this same statement, and its later row changes were too many to record. They run again, whichever \

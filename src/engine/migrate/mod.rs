@@ -577,7 +577,7 @@ impl<'a> Migration<'a> {
         while refused.pop_if(is_reported).is_some() {}
         let has_ignored_refusal = exit_code == 0 && refused.iter().any(|one| one.has_gone_on);
         let mut ended = Ended {
-            refusal: refusal.map(|error| self.with_advice(error, endpoint, signals)),
+            refusal: refusal.map(|error| self.with_advice(error, endpoint)),
             unverified: self.unverified.take(),
             stranded: self.take_stranded(),
             never_ran: self.never_ran(&refused, endpoint),
@@ -634,10 +634,13 @@ impl<'a> Migration<'a> {
     }
 
     /// Adds hints to the refusal that ended the tool: the repair it needs before a retry, and how to see all questions in advance.
-    fn with_advice(&self, error: ClientError, endpoint: &Endpoint, signals: &Signals) -> Failure {
+    fn with_advice(&self, error: ClientError, endpoint: &Endpoint) -> Failure {
         let mut failure = error.failure;
-        let is_cancelled = failure.code == ExitCode::Resumable && signals.heard();
-        if let Some(command) = self.terms.again(&endpoint.seen(), "").filter(|_| is_cancelled) {
+        let goes_on = match failure.next.as_deref() {
+            None => failure.code == ExitCode::Unobservable,
+            Some(next) => next == "schema resume" && failure.code == ExitCode::Resumable,
+        };
+        if let Some(command) = self.terms.again(&endpoint.seen(), "").filter(|_| goes_on) {
             let hint = "Starting the same command again finishes this statement, and goes on with the others.";
             failure = failure.hint(hint).next(command);
         }

@@ -10,7 +10,7 @@ use super::tool_session::{
     ClientAccount, broken_session_failure, triggers_use_session_identity, values_of, why_only_in_own_session,
 };
 use crate::ddl::ast::Kind;
-use crate::endpoint::{Change, Endpoint, Reply, Stall, WriteSet, digest};
+use crate::endpoint::{Change, Committed, Endpoint, Reply, Stall, WriteSet, digest};
 use crate::engine::apply::context::tool_request::ToolRequest;
 use crate::engine::runtime::reporter::{Listener, report_without_run};
 use crate::engine::{Signals, planner};
@@ -147,7 +147,11 @@ impl Migration<'_> {
             self.report_whole_run(table, left.changed, endpoint, sink).await;
         }
         let mut backend = change.backend.lock().await;
-        backend.ask(&left.values.script).await.map_err(broken_session_failure)?;
+        if let Err(error) = backend.ask(&left.values.script).await {
+            // The endpoint reports a commit with the tool's answer, and the tool gets none now.
+            self.sources.committed(&[Committed { digest, is_sure: true }]).await;
+            return Err(broken_session_failure(error).into());
+        }
         if let Some(first) = left.first_warning.as_ref().filter(|_| left.warnings > 0) {
             let text = format!("The statement gave {} warning(s). The first: {first}", thousands(left.warnings));
             report_without_run(Event::Hint { node: None, text }, sink);

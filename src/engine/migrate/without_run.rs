@@ -61,9 +61,12 @@ pub(super) async fn refuse_hanging_ddl(
     const IN_PROCEDURE_REASON: &str = "It stands in a procedure or a block, which `schema apply` can run safely.";
     let mut speller = speller(settings, plan);
     let check = async |observer: &mut Session| {
-        for source in plan.statements.iter().map(|statement| &statement.source) {
-            let request = Request::of_migration(&source.sql, source);
+        for statement in &plan.statements {
+            let request = Request::of_migration(&statement.source.sql, &statement.source);
             let ordered = speller.spell_safely(observer, request).await?;
+            if statement.outlasts_quiet_time() {
+                speller.refuse_long_exposure(&ordered, IN_PROCEDURE_REASON)?;
+            }
             speller.fall_back_to_written(observer, ordered, IN_PROCEDURE_REASON).await?;
             speller.update_graph(request, true);
         }

@@ -7,7 +7,7 @@ use crate::cluster::{Connector, Node};
 use crate::ddl::Reason;
 use crate::ddl::ast::Kind;
 use crate::lint::in_plan::server_bug;
-use crate::ordering::{CLUSTER_HANG, Ddl, TableGraph, hang_warning};
+use crate::ordering::{CLUSTER_HANG, Ddl, TableGraph, hang_warning, long_hang_warning};
 use crate::plan::check::has_privilege;
 use crate::plan::facts::{NodeFacts, NodeObservation, TableName, seen_nodes};
 use crate::plan::{Analysis, Hang, Level, Method, Named, Plan, SWAP_BACK_TABLE_PREFIX};
@@ -110,10 +110,10 @@ pub(super) async fn rule_out_hanging_methods(
         if planned.method() != Method::Toi || exposed.is_empty() || connections.hang.is_some() {
             continue;
         }
-        if let Ok(Some(table)) =
-            connector.observe(node, async |session| find_table_being_written(session, exposed).await).await
-        {
-            let reason = Reason::new(CLUSTER_HANG, hang_warning(&table));
+        let written = connector.observe(node, async |session| find_table_being_written(session, exposed).await).await;
+        let long = exposed.first().filter(|_| planned.outlasts_quiet_time()).map(long_hang_warning);
+        if let Some(warning) = written.ok().flatten().as_ref().map(hang_warning).or(long) {
+            let reason = Reason::new(CLUSTER_HANG, warning);
             connections.hang = Some(Hang { method: planned.method(), reason, may_roll });
             ruled_out = true;
         }

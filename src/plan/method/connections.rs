@@ -51,7 +51,7 @@ impl Connections {
             return decision;
         }
         if hang.may_roll && hang.method != Method::Rsu && wanted == Override::Auto {
-            const COULD_HANG: &str = "In TOI it could hang the cluster, because clients write to a connected table.";
+            const COULD_HANG: &str = "In TOI it could hang the cluster, if clients write to a connected table.";
             let roll = decide(Override::Rsu);
             if roll.method == Method::Rsu && !roll.guarded {
                 let Some(why) = against_roll else {

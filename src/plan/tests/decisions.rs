@@ -41,7 +41,8 @@ fn a_backfill_spares_what_clients_wrote_where_the_first_value_is_exact() {
     for (column, between, condition) in [
         ("INT", "", Some("`n` <=> NULL")),
         ("INT NOT NULL", "", Some("`n` <=> 0")),
-        ("CHAR(9) NOT NULL", "", Some("`n` <=> ''")),
+        ("CHAR(9) NOT NULL", "", Some("(LENGTH(`n`) <=> 0 OR `n` IS NULL AND '' IS NULL)")),
+        ("TEXT DEFAULT 'none'", "", Some("CONVERT(`n` USING utf8mb4) COLLATE utf8mb4_nopad_bin <=> 'none'")),
         ("CHAR(9) DEFAULT '5'", "", None),
         ("BINARY(9) DEFAULT ''", "", None),
         ("FLOAT DEFAULT 0.1", "", None),

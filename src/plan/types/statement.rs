@@ -153,6 +153,13 @@ impl PlannedStatement {
         self.guards().is_some_and(|guards| guards.fence)
     }
 
+    /// Whether TOI would work on its rows for so long that a quiet time before it says little about the writes during it.
+    pub(crate) fn outlasts_quiet_time(&self) -> bool {
+        const MAX_BRIEF_ROWS: u64 = 1000;
+        let reads_rows = self.reasons.iter().any(|reason| reason.code.starts_with("stall-"));
+        reads_rows && self.estimate.rows.is_none_or(|rows| rows > MAX_BRIEF_ROWS)
+    }
+
     /// Whether the statement changes schema or rows, unlike a session setting or a skipped statement.
     pub(crate) fn touches_cluster(&self) -> bool {
         !self.idle

@@ -198,6 +198,7 @@ pub(crate) fn hang(hang: &Hang, style: Style) -> String {
 pub(crate) fn next_step(outcome: Outcome, way_on: WayOn) -> Option<(&'static str, &'static str)> {
     match outcome {
         Outcome::Resumable if way_on == WayOn::Choose => None,
+        Outcome::Resumable if way_on == WayOn::Look => Some(("schema status", "shows whether the run is still open")),
         Outcome::Resumable if way_on == WayOn::Abort => Some(("schema abort", "ends it, and keeps what has run")),
         Outcome::Resumable => Some(("schema resume", "finishes it; `schema abort` ends it as safely as possible")),
         Outcome::Unknown => Some(("schema verify", "shows what differs; then `schema resume` or `schema abort`")),

@@ -150,7 +150,17 @@ fn each_thing_that_is_wrong_is_named() {
     check(global(0, "wsrep_osu_method", "RSU"), "osu-method", Failed);
     check(|case| case.around.has_balancer = false, "no-balancer", Failed);
     check(|case| case.around.balancer_trouble.push("It is gone.".into()), "load-balancer", Failed);
-    check(|case| drop(case.around.undrainable.insert("n2".into(), Undrainable::default())), "load-balancer", Failed);
+    check(
+        |case| {
+            drop(
+                case.around
+                    .undrainable
+                    .insert("n2".into(), Undrainable { why: "It is the last.".into(), heirs: Vec::new() }),
+            )
+        },
+        "load-balancer",
+        Failed,
+    );
     check(|case| case.around.open_run = Ok(Some("Run 7 is open.".into())), "no-open-run", Failed);
     check(|case| case.around.open_run = Err("no access".into()), "no-open-run", Unseen);
     check(|case| case.around.backup_age = None, "backup", Warned);
@@ -484,7 +494,9 @@ fn a_standby_that_loses_read_only_lets_the_writer_be_drained() {
         [("n3", "n2", "n2", Verdict::Passed), ("n3", "n1", "n2", Verdict::Failed), ("n1", "n2", "n2", Verdict::Failed)]
     {
         let will_be_writable = |case: &mut Case| {
-            case.around.undrainable.insert(writer.into(), Undrainable { why: String::new(), heirs: vec![heir.into()] });
+            case.around
+                .undrainable
+                .insert(writer.into(), Undrainable { why: "Its heir has read_only.".into(), heirs: vec![heir.into()] });
             let (before, after) = (Some("ON".into()), Some("OFF".into()));
             let changes = vec![SettingChange { name: "read_only".into(), before, after }];
             case.around.next_starts.insert(writable.into(), NextStart { changes, ..NextStart::default() });

@@ -9,7 +9,7 @@ use galera_schema::sandbox::workload::{Figures, Kind, Profile, Sample, Window, W
 use mysql_async::prelude::Queryable;
 
 use super::{reload, states};
-use crate::support::{PATIENCE, Ran, Test, measured, program, shared, until};
+use crate::support::{PATIENCE, POLICY, Ran, Test, measured, program, shared, until};
 
 type Outcome = Result<(), galera_schema::sandbox::Error>;
 
@@ -29,7 +29,7 @@ fn config(sandbox: &Sandbox, policy: &str) -> PathBuf {
     let text = std::fs::read_to_string(sandbox.schema_toml()).unwrap();
     let head = text.split("[policy]").next().unwrap();
     let file = sandbox.dir().join("balancer-test.toml");
-    std::fs::write(&file, format!("{head}[policy]\n{policy}\n")).unwrap();
+    std::fs::write(&file, format!("{head}{POLICY}{policy}\n")).unwrap();
     file
 }
 

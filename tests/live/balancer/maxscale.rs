@@ -13,7 +13,7 @@ use serde_json::Value;
 
 use super::proxysql::failed;
 use crate::servers::{balancer, free_port};
-use crate::support::{Need, Test, schema_with, until};
+use crate::support::{Need, POLICY, Test, schema_with, until};
 
 pub fn tests() -> Vec<Test> {
     vec![
@@ -125,7 +125,7 @@ async fn maxscale_lets_every_node_go() -> Result<(), galera_schema::sandbox::Err
         let (secret, config) = (sandbox.dir().join("maxscale-password"), sandbox.dir().join("maxscale.toml"));
         std::fs::write(&secret, "mariadb\n").unwrap();
         let text = format!(
-            "{}[[balancer]]\nkind = \"maxscale\"\naddress = \"http://127.0.0.1:{}\"\nuser = \"admin\"\npassword_file = \"{}\"\n",
+            "{}[[balancer]]\nkind = \"maxscale\"\naddress = \"http://127.0.0.1:{}\"\nuser = \"admin\"\npassword_file = \"{}\"\n{POLICY}",
             own.split("[[balancer]]").next().unwrap(),
             proxy.admin,
             secret.display()

@@ -15,7 +15,7 @@ use crate::folders::assert_says;
 use crate::real_proxysql::ProxySql;
 use crate::resume::Running;
 use crate::servers::balancer;
-use crate::support::{Need, Ran, Test, program, schema_with, until};
+use crate::support::{Need, POLICY, Ran, Test, program, schema_with, until};
 
 type Outcome = Result<(), galera_schema::sandbox::Error>;
 
@@ -132,7 +132,7 @@ async fn cluster(proxies: usize) -> (Scoped, Vec<ProxySql>, PathBuf) {
     let addresses: Vec<String> = proxies.iter().map(|proxy| format!("\"127.0.0.1:{}\"", proxy.admin)).collect();
     let text = format!(
         "{head}[[balancer]]\nkind = \"proxysql\"\naddress = [{}]\nuser = \"radmin\"\npassword_file = \"{}\"\n\n\
-         [policy]\ndrain_timeout = \"30s\"\nsettle = \"300ms\"\nmin_serving = 2\n",
+         {POLICY}drain_timeout = \"30s\"\nsettle = \"300ms\"\nmin_serving = 2\n",
         addresses.join(", "),
         secret.display()
     );

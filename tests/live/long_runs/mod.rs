@@ -18,7 +18,7 @@ use serde_json::Value;
 
 use crate::running::{assert_all_home, assert_equal, assert_same_rows, cluster, definition};
 use crate::sites::backup::{Copy, dump};
-use crate::support::{BINARY, Spawned, Test, database, program, schema, schema_with, until};
+use crate::support::{BINARY, POLICY, Spawned, Test, database, program, schema, schema_with, until};
 
 /// The tests of this area.
 pub fn tests() -> Vec<Test> {
@@ -56,9 +56,10 @@ async fn prepared(sandbox: &Sandbox, rows: u32) -> Result<PathBuf, Error> {
     let (config, told) = (sandbox.dir().join("long.toml"), sandbox.dir().join("told"));
     let toml = std::fs::read_to_string(sandbox.schema_toml()).unwrap();
     let (before, _) = toml.split_once("[policy]").unwrap();
-    let policy = "[policy]\nmax_stall = '100ms'\ndrain_timeout = '5m'\nsettle = '0s'\n";
+    let policy = "max_stall = '100ms'\ndrain_timeout = '5m'\nsettle = '0s'\n";
     std::fs::write(&told, "").unwrap();
-    std::fs::write(&config, format!("{before}{policy}[notify]\ncommand = 'cat >> {}'\n", told.display())).unwrap();
+    std::fs::write(&config, format!("{before}{POLICY}{policy}[notify]\ncommand = 'cat >> {}'\n", told.display()))
+        .unwrap();
     Ok(config)
 }
 

@@ -8,7 +8,7 @@ use galera_schema::plan::FORMAT;
 
 use super::Release;
 use crate::running::{assert_all_home, definition};
-use crate::support::{all_caught_up, database, schema};
+use crate::support::{POLICY, all_caught_up, database, schema};
 
 pub const LAST_WITH_RETIRED_METHODS: u32 = 9;
 
@@ -168,7 +168,7 @@ pub fn config(sandbox: &Sandbox, policy: &str) -> PathBuf {
     let text = std::fs::read_to_string(sandbox.schema_toml()).unwrap();
     let (before, _) = text.split_once("[policy]").unwrap();
     let file = sandbox.dir().join("release.toml");
-    std::fs::write(&file, format!("{before}[policy]\nsettle = '100ms'\n{policy}\n")).unwrap();
+    std::fs::write(&file, format!("{before}{POLICY}settle = '100ms'\n{policy}\n")).unwrap();
     file
 }
 

@@ -16,7 +16,7 @@ use super::{apply, loaded};
 use crate::folders::value;
 use crate::resume::Running;
 use crate::soak::watch::watched;
-use crate::support::{Test, caught_up, program, schema, schema_with};
+use crate::support::{POLICY, Test, caught_up, program, schema, schema_with};
 
 pub fn tests() -> Vec<Test> {
     let limit = Duration::from_secs(6 * 3600);
@@ -159,7 +159,7 @@ fn shadow_table(sandbox: &Sandbox, way: &str, clause: &str) -> Command {
     if way == "no-balancer" {
         let toml = std::fs::read_to_string(&config).unwrap();
         config.set_file_name("no-balancer.toml");
-        std::fs::write(&config, toml.split_once("[[balancer]]").unwrap().0).unwrap();
+        std::fs::write(&config, toml.split_once("[[balancer]]").unwrap().0.to_owned() + POLICY).unwrap();
     }
     if way == "checked" {
         let toml = std::fs::read_to_string(&config).unwrap();

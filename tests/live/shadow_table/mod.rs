@@ -24,7 +24,7 @@ use tokio::task::JoinSet;
 use self::shop::{Shop, WIDEN};
 use self::tripwire::{End, NewSteps, Step, Tripwire};
 use crate::running::assert_equal;
-use crate::support::{Ran, Test, all_caught_up, caught_up, database, schema, schema_with, shared};
+use crate::support::{POLICY, Ran, Test, all_caught_up, caught_up, database, schema, schema_with, shared};
 
 pub fn tests() -> Vec<Test> {
     let own = vec![
@@ -71,7 +71,7 @@ pub fn keeping<'a>(time: &'a str, database: &'a str, sql: &'a str) -> Vec<&'a st
 pub fn schema_under(sandbox: &Sandbox, policy: &str, arguments: &[&str]) -> Ran {
     let toml = std::fs::read_to_string(sandbox.schema_toml()).unwrap();
     let config = tempfile::Builder::new().suffix(".toml").tempfile().unwrap();
-    std::fs::write(&config, format!("{}[policy]\n{policy}\n", toml.split_once("[policy]").unwrap().0)).unwrap();
+    std::fs::write(&config, format!("{}{POLICY}{policy}\n", toml.split_once("[policy]").unwrap().0)).unwrap();
     schema_with(config.path(), arguments)
 }
 

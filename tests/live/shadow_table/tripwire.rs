@@ -10,7 +10,7 @@ use tokio::net::TcpStream;
 use tokio::process::Command;
 use tokio::sync::Notify;
 
-use crate::support::relay::listen;
+use crate::support::{POLICY, relay::listen};
 use crate::support::{lock, program};
 
 /// How the statements begin that change a definition, or what the run knows about its swap.
@@ -80,7 +80,7 @@ pub enum End {
 impl Tripwire {
     pub async fn before(sandbox: &Sandbox) -> Self {
         let toml = std::fs::read_to_string(sandbox.schema_toml()).unwrap();
-        let mut toml = toml.split_once("[policy]").unwrap().0.to_owned() + "[policy]\nsettle = \"0s\"\n";
+        let mut toml = toml.split_once("[policy]").unwrap().0.to_owned() + POLICY + "settle = \"0s\"\n";
         let wire = Arc::new(Wire::default());
         for (node, port) in sandbox.nodes().iter().map(Node::port).enumerate() {
             let wire = Arc::clone(&wire);

@@ -207,3 +207,6 @@ pub fn disks_show(folder: &Path) -> bool {
     }
     shown
 }
+
+/// The first lines of a `[policy]` that replaces the sandbox's own. Its servers do not show what their clients do.
+pub const POLICY: &str = "[policy]\naccept = ['insert-id-lost', 'lock-released', 'replication-stops']\n";

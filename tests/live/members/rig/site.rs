@@ -12,8 +12,8 @@ use super::application::{self, Orders};
 use super::changes::{Change, TOI};
 use super::gate::{Gate, Held};
 use super::{Process, nodes};
-use crate::support::statistics::claim_size;
 use crate::support::{PATIENCE, all_caught_up, caught_up, database, other_server, until};
+use crate::support::{POLICY, statistics::claim_size};
 
 /// Short, so that a node is soon away for longer.
 pub const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
@@ -221,7 +221,7 @@ impl Site {
         };
         config.remove("policy");
         format!(
-            "{config}\n[policy]\nmax_stall = '5s'\nsettle = '0s'\nmin_serving = 1\ndrain_timeout = '{}s'\n{}\n",
+            "{config}\n{POLICY}max_stall = '5s'\nsettle = '0s'\nmin_serving = 1\ndrain_timeout = '{}s'\n{}\n",
             DRAIN_TIMEOUT.as_secs(),
             self.change.policy
         )

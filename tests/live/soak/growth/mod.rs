@@ -18,7 +18,7 @@ use self::holdings::Holdings;
 use crate::migrate::line_with;
 use crate::resume::Running;
 use crate::running::{assert_all_home, assert_equal, assert_same_rows};
-use crate::support::{Spawned, Test, all_caught_up, database, program, schema, shared, until};
+use crate::support::{POLICY, Spawned, Test, all_caught_up, database, program, schema, shared, until};
 
 /// How often a waiting run reads a node's status between the early and the late look.
 const POLLS: u64 = 20;
@@ -179,7 +179,7 @@ async fn a_backfill_stays_level() -> Result<(), Error> {
     first.execute("CREATE TRIGGER app.any BEFORE DELETE ON app.t FOR EACH ROW DO 0").await?;
     all_caught_up(&sandbox).await;
     let toml = std::fs::read_to_string(sandbox.schema_toml()).unwrap();
-    std::fs::write(&config, format!("{}[policy]\nmax_stall = '1ms'", toml.split_once("[policy]").unwrap().0)).unwrap();
+    std::fs::write(&config, format!("{}{POLICY}max_stall = '1ms'", toml.split_once("[policy]").unwrap().0)).unwrap();
     let mut run = Running::start(&config, &["apply", "--yes", "--throttle", "1%", "-e", "UPDATE app.t SET a = a + 1"]);
     let processes = [("apply", run.child.id())];
     let reaches = async |row: u32| {
