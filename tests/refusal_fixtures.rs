@@ -52,7 +52,7 @@ pub(crate) fn sections() -> Vec<Section> {
                 "refused" => Some((None, None)),
                 _ => Some((version("refused since "), version("refused before "))),
             };
-            assert_ne!(refused, Some((None, None)).filter(|_| head != "refused"), "{}: {head}", path.display());
+            assert_ne!(refused, (head != "refused").then_some((None, None)), "{}: {head}", path.display());
             let dialect = Dialect::new(ServerVersion::new(10, 11, 19));
             sections.push(Section {
                 file: path.file_stem().unwrap().to_str().unwrap().to_owned(),

@@ -163,7 +163,7 @@ impl<R: Read> Read for Utf16<R> {
             if self.source.by_ref().take(1 << 16).read_to_end(&mut self.raw)? == 0 {
                 return if self.raw.is_empty() { Ok(0) } else { Err(damaged()) };
             }
-            let mut units: Vec<u16> = self.raw.chunks_exact(2).map(|pair| (self.unit)([pair[0], pair[1]])).collect();
+            let mut units: Vec<u16> = self.raw.as_chunks().0.iter().copied().map(self.unit).collect();
             // The second half of a pair comes with the next block.
             units.pop_if(|last| (0xd800..0xdc00).contains(last));
             self.raw.drain(..2 * units.len());

@@ -50,7 +50,7 @@ pub(super) fn read(text: &str, dialect: Dialect) -> Template {
         let (word, rest) = inner.split_once(char::is_whitespace).unwrap_or((inner, ""));
         match word {
             "if" | "for" | "range" | "with" | "define" | "block" | "macro" => {
-                let system = Some(rest).filter(|_| word == "if").and_then(is_condition_for_mariadb);
+                let system = (word == "if").then_some(rest).and_then(is_condition_for_mariadb);
                 open.push(Open {
                     from: tag.end,
                     hidden: system.is_some_and(|ours| !ours),

@@ -116,6 +116,8 @@ pub struct Seen {
     pub synced: bool,
     /// `wsrep_desync` is ON.
     pub desync: bool,
+    /// `read_only` is ON.
+    pub has_read_only: bool,
     /// Every balancer that knows the node sends it new sessions. True where there is no balancer.
     pub serving: bool,
     /// The node's balancer settings from before a drain are saved, and not yet restored. A drain that was ordered but does not

@@ -180,7 +180,7 @@ impl Machine {
             }
             (Action::SendBatch { .. } | Action::CountBatch { .. }, Answer::PassesDone(passes)) => {
                 (state.pass, state.batch, state.now.waited) = (state.pass + passes, None, 0);
-                state.now.unbatched = Some(state.pass).filter(|_| passes == 0);
+                state.now.unbatched = (passes == 0).then_some(state.pass);
                 state.enter(&self.plan);
             }
             (Action::SendBatch { .. } | Action::CountBatch { .. }, Answer::Unsure(why)) => {

@@ -27,7 +27,7 @@ pub(super) fn apply_survey(plan: &RunPlan, state: &mut State, seen: &[Seen]) {
     let problem = check_node_health(plan, state, state.goal, seen)
         .and_then(|()| infer_applied_statements(plan, state, seen))
         .and_then(|()| check_enough_stay_serving(plan, state, seen));
-    let Err(problem) = problem else {
+    let Err(mut problem) = problem else {
         state.now.surveyed = true;
         state.now.waited = 0;
         state.now.sound = check_node_health(plan, state, Goal::Forward, seen).is_ok();
@@ -36,6 +36,10 @@ pub(super) fn apply_survey(plan: &RunPlan, state: &mut State, seen: &[Seen]) {
     if problem.transient && returns_first(plan, state, seen) {
         state.now.surveyed = true;
         return;
+    }
+    if is_writer_needed(state, seen) {
+        problem.fault.text += " No other node takes writes, so they were rejected until the drained node was back.";
+        return give_up(plan, state, seen, problem);
     }
     // A node that this run has out of rotation is waited for even when the run is to stop: it alone can be put back into service.
     let worth = state.goal != Goal::Stop || state.node_out_of_service().is_some();
@@ -47,6 +51,18 @@ pub(super) fn apply_survey(plan: &RunPlan, state: &mut State, seen: &[Seen]) {
         return;
     }
     give_up(plan, state, seen, problem);
+}
+
+/// Whether the drained node is the only one that could take writes, and is free to return. The run must not wait then.
+fn is_writer_needed(state: &State, seen: &[Seen]) -> bool {
+    let Some(away) = state.node_out_of_service() else { return false };
+    let takes_writes = |(node, it): (usize, &Seen)| node != away && it.unreachable.is_none() && !it.has_read_only;
+    state.goal != Goal::Stop
+        && state.in_flight.is_none()
+        && can_return(&seen[away])
+        && !seen[away].has_read_only
+        && seen.iter().any(|it| it.has_read_only)
+        && !seen.iter().enumerate().any(takes_writes)
 }
 
 /// Whether the drained node has reached the goal and is healthy. It then returns to service before the run waits for other nodes.
@@ -343,6 +359,24 @@ mod tests {
             let mut state = State::fresh(&plan);
             apply_survey(&plan, &mut state, &[seen]);
             assert_eq!((state.now.pause.is_some(), state.fault.is_some()), (waits, !waits));
+        }
+    }
+
+    #[test]
+    fn a_drained_writer_waits_for_no_node_if_nobody_takes_its_writes() {
+        let plan =
+            RunPlan { nodes: ["n1", "n2", "n3"].map(str::to_owned).into(), ..plan(true, Duration::from_secs(60)) };
+        let healthy = Seen { primary: true, synced: true, ..Seen::default() };
+        let gone = Seen { unreachable: Some("It does not answer.".to_owned()), ..Seen::default() };
+        for has_read_only in [false, true] {
+            let mut state = State::fresh(&plan);
+            (state.touched, state.nodes[0].place) = (true, Rotation::Leaving);
+            apply_survey(
+                &plan,
+                &mut state,
+                &[healthy.clone(), gone.clone(), Seen { has_read_only, ..healthy.clone() }],
+            );
+            assert_eq!((state.goal == Goal::Stop, state.now.pause.is_none()), (has_read_only, has_read_only));
         }
     }
 }

@@ -437,7 +437,7 @@ fn assign_ports_and_dirs(
     let haproxy_ports: usize = balancers.iter().map(|haproxy| haproxy.backends.len() + 1).sum();
     let all = ports::reserve(id, &place.dir, node_ports + haproxy_ports)?;
     let (for_nodes, mut for_haproxies) = all.split_at(node_ports);
-    let for_nodes: Vec<NodePorts> = for_nodes.chunks_exact(NodePorts::COUNT).map(NodePorts::from_reserved).collect();
+    let for_nodes: Vec<NodePorts> = for_nodes.chunks(NodePorts::COUNT).map(NodePorts::from_reserved).collect();
     let cluster = Membership {
         id: id.into(),
         name: place.name.clone(),

@@ -108,7 +108,7 @@ fn difference(object: &Object, mut forms: Vec<Variant<'_>>, nodes: usize) -> Dif
             None => format!("{} (does not exist)", form.nodes.join(", ")),
         };
         diff.push_str(
-            &similar::TextDiff::from_lines(&text(reference), &text(form))
+            &similar::TextDiff::from_lines(text(reference), text(form))
                 .unified_diff()
                 .context_radius(2)
                 .header(&label(reference), &label(form))

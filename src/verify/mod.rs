@@ -20,6 +20,7 @@ mod table_options;
 pub use compare::{Comparison, Difference, Repair, compare};
 pub use definition::{Definition, Object, ObjectKind, SchemaSnapshot};
 pub use leftover::Leftover;
+pub(crate) use repair::statements as repair_statements;
 pub(crate) use scope::BARRIER_PREFIX;
 pub use scope::Scope;
 pub(crate) use scope::{SCRATCH_PREFIX, SYSTEM_DATABASES, matches};

@@ -6,7 +6,7 @@ use crate::sql::quote_name;
 
 /// Statements, in order, for a node that has `have` where the others have `want`. A line that begins with `--` is
 /// advice: what would destroy something is never ready to be run.
-pub(super) fn statements(object: &Object, have: Option<&Definition>, want: Option<&Definition>) -> Vec<String> {
+pub(crate) fn statements(object: &Object, have: Option<&Definition>, want: Option<&Definition>) -> Vec<String> {
     match (have, want) {
         (_, Some(Definition::Known { context, sql })) => {
             let have = match have {

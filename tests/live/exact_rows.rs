@@ -217,7 +217,7 @@ async fn a_new_table_is_a_picture_of_one_instant() -> Outcome {
 
 async fn a_fill_leaves_a_clients_value_alone_whatever_the_default() -> Outcome {
     let sandbox = shared().await;
-    for default in ["NULL", "'none'", "(CONCAT('no', 'ne'))"] {
+    for default in ["NULL", "'MINE'", "'no one'", "(CONCAT('no', 'ne'))"] {
         loaded(&sandbox, "er_values", TABLES).await;
         let fill = format!("ALTER TABLE t ADD label VARCHAR(9) DEFAULT {default}; UPDATE t SET label = code");
         // The handler lets the new release start before its column is there.

@@ -414,7 +414,7 @@ async fn tenants_share_the_drains() -> Result<(), Error> {
 
     let plan = schema(&sandbox, &[&["plan"], &all[..]].concat()).expect_code(0);
     assert_says(&plan, &["Pending in 5 databases", differs]);
-    assert_eq!(plan.stdout.lines().filter(|line| line.contains("ROWS")).count(), 3, "{}", plan.stdout);
+    assert_eq!(plan.stdout.lines().filter(|line| line.contains("row change")).count(), 3, "{}", plan.stdout);
     let ran = schema(&sandbox, &[&["apply", "--format", "ndjson"], &all[..]].concat()).expect_code(0);
     assert_eq!(ran.stdout.matches("\"kind\":\"drained\"").count(), 3, "{}", ran.stdout);
     assert!(ran.stdout.find(differs).unwrap() < ran.stdout.find("run_started").unwrap());

@@ -447,7 +447,7 @@ async fn a_killed_run_leaves_no_trigger() -> Result<(), Error> {
         database(&sandbox, "gu_kill").await;
         sandbox.nodes()[0].execute("create table gu_kill.t (id int primary key auto_increment, n int)").await?;
         sandbox.nodes()[0].execute("insert into gu_kill.t select seq, seq from mysql.seq_1_to_5000").await?;
-        let mut run = Running::in_step(config.path(), &["apply", "--yes", "-e", sql]);
+        let mut run = Running::in_step(config.path(), &["apply", "--yes", "--accept", "conversion-window", "-e", sql]);
         assert!(run.until(event, 1));
         run.signal(nix::sys::signal::Signal::SIGKILL);
         run.end();

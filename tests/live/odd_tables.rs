@@ -175,7 +175,16 @@ async fn a_conversion_with_a_new_key_is_advised_in_two_statements() -> Result<()
     let add = "ADD id BIGINT NOT NULL AUTO_INCREMENT PRIMARY KEY";
     let refused = in_shop(&sandbox, &["plan", "-e", &format!("ALTER TABLE visit ENGINE=InnoDB, {add}")]).expect_code(1);
     assert_says(&refused, &["Convert the table first"]);
-    in_shop(&sandbox, &["plan", "-e", &format!("ALTER TABLE visit ENGINE=InnoDB; ALTER TABLE visit {add}")])
-        .expect_code(0);
+    in_shop(
+        &sandbox,
+        &[
+            "plan",
+            "--accept",
+            "values-change",
+            "-e",
+            &format!("ALTER TABLE visit ENGINE=InnoDB; ALTER TABLE visit {add}"),
+        ],
+    )
+    .expect_code(0);
     Ok(())
 }

@@ -25,10 +25,13 @@ const DATABASE: &str = "st_row_locks";
 /// A backfill of a table with a trigger has no trial.
 const NO_TRIAL: &str = "CREATE TRIGGER idle BEFORE INSERT ON t FOR EACH ROW DO 0";
 
+/// It needs no fence, so it meets the locks of clients.
+const FILL: &str = "UPDATE t SET m = SIGN(id)";
+
 fn table(key: &str, rows: usize) -> String {
     format!(
-        "CREATE TABLE t (id INT NOT NULL, n INT, {key} (id)) STATS_AUTO_RECALC = 0; \
-         INSERT INTO t SELECT seq, 1 FROM seq_1_to_{rows};"
+        "CREATE TABLE t (id INT NOT NULL, n INT, m INT DEFAULT 0, {key} (id)) STATS_AUTO_RECALC = 0; \
+         INSERT INTO t (id, n) SELECT seq, 1 FROM seq_1_to_{rows};"
     )
 }
 
@@ -48,17 +51,17 @@ async fn a_copy_without_a_unique_key_yields() -> Result<(), Error> {
 async fn copy(key: &str, sql: &str) -> Result<(), Error> {
     let sandbox = shared().await;
     loaded(&sandbox, DATABASE, &table(key, 500)).await;
-    let change = apply(DATABASE, sql);
+    let change = [&apply(DATABASE, sql)[..], &["--accept", "values-change"]].concat();
     assert!(matches!(Tripwire::before(&sandbox).await.hold_back(&change, is_chunk).await, End::Killed(_)));
     beside_a_client(&sandbox, &["resume", "--yes"], "502").await
 }
 
 async fn a_trial_yields() -> Result<(), Error> {
-    backfill("", "UPDATE t SET n = n + 1", "160002").await
+    backfill("", FILL, "160002").await
 }
 
 async fn an_update_yields() -> Result<(), Error> {
-    backfill(NO_TRIAL, "UPDATE t SET n = n + 1", "160002").await
+    backfill(NO_TRIAL, FILL, "160002").await
 }
 
 async fn a_delete_yields() -> Result<(), Error> {
@@ -77,11 +80,11 @@ async fn rows_that_stay_locked_end_the_trial() -> Result<(), Error> {
     let node = &sandbox.nodes()[0];
     let mut client = node.connect().await?;
     client.query_drop(format!("BEGIN; UPDATE {DATABASE}.t SET n = 0 WHERE id BETWEEN 1000 AND 1010")).await.unwrap();
-    let sql = "SET innodb_lock_wait_timeout = 0; UPDATE t SET n = n + 1";
+    let sql = &format!("SET innodb_lock_wait_timeout = 0; {FILL}");
     let ran = schema(&sandbox, &["apply", "--yes", "-D", DATABASE, "-e", sql]).expect_code(5);
     assert!(ran.stdout.contains("Lock wait timeout"), "{}", ran.stdout);
     client.query_drop("ROLLBACK").await.unwrap();
-    assert_eq!(node.value(&format!("SELECT MAX(n) FROM {DATABASE}.t")).await?.as_deref(), Some("1"));
+    assert_eq!(node.value(&format!("SELECT MAX(n + m) FROM {DATABASE}.t")).await?.as_deref(), Some("1"));
     Ok(())
 }
 
@@ -119,7 +122,7 @@ async fn beside_a_client(sandbox: &Sandbox, arguments: &[&str], sum: &str) -> Re
     outcome.unwrap();
     all_caught_up(sandbox).await;
     for node in sandbox.nodes() {
-        assert_eq!(node.value(&format!("SELECT SUM(n) FROM {DATABASE}.t")).await?.as_deref(), Some(sum));
+        assert_eq!(node.value(&format!("SELECT SUM(n + m) FROM {DATABASE}.t")).await?.as_deref(), Some(sum));
     }
     Ok(())
 }

@@ -32,7 +32,7 @@ pub fn tests() -> Vec<Test> {
         test!(Quick, a_fenced_source_is_compared_with_its_start),
         test!(Full, a_backfill_without_a_check_goes_by_the_signs),
         test!(Full, a_stopped_fence_records_writes),
-        test!(Full, a_stopped_fence_is_followed_by_a_replay_where_one_is_possible),
+        test!(Full, writes_past_a_stopped_fence_are_not_replayed_through_a_trigger),
         test!(Quick, a_kept_table_is_compared_before_it_is_swapped_back),
         test!(Search, main_job::a_ledger_shows_each_write).within(Duration::from_secs(3600)),
     ]
@@ -314,7 +314,10 @@ async fn a_replay_comes_before_the_row_check_of_a_roll() -> Outcome {
     let sql = "ALTER TABLE t ADD cents BIGINT DEFAULT -1; UPDATE t SET cents = total * 100; INSERT INTO gate VALUES (1); \
                ALTER TABLE t MODIFY cents INT UNSIGNED; ALTER TABLE t DROP total";
     let config = crate::migrate::config(&sandbox, "1ms");
-    let stopped = schema_with(&config, &["apply", "--yes", "--database", "sc_narrow", "-e", sql]);
+    let stopped = schema_with(
+        &config,
+        &["apply", "--yes", "--accept", "conversion-window", "--database", "sc_narrow", "-e", sql],
+    );
     assert_says(&stopped.expect_code(6), &["Duplicate"]);
     sandbox.nodes()[1].execute_in("sc_narrow", "DELETE FROM gate; INSERT INTO t (id, total) VALUES ('new', 1)").await?;
     assert_says(&schema_with(&config, &["resume", "--yes"]).expect_code(0), &["out of rotation"]);
@@ -454,9 +457,8 @@ async fn a_stopped_fence_records_writes() -> Outcome {
     Ok(())
 }
 
-async fn a_stopped_fence_is_followed_by_a_replay_where_one_is_possible() -> Outcome {
+async fn writes_past_a_stopped_fence_are_not_replayed_through_a_trigger() -> Outcome {
     let sandbox = shared().await;
-    // The trigger makes the plan prefer a fence.
     loaded(
         &sandbox,
         "sc_after",
@@ -473,8 +475,9 @@ async fn a_stopped_fence_is_followed_by_a_replay_where_one_is_possible() -> Outc
     );
     let writes = "DELETE FROM late; UPDATE t SET total = 9, id = '0' WHERE id = '1'; INSERT INTO t (id, total) VALUES ('new', 5)";
     sandbox.nodes()[1].execute_in("sc_after", writes).await?;
-    schema(&sandbox, &["resume", "--yes"]).expect_code(0);
-    assert_eq!(cents(&sandbox, "sc_after", "'0', 'new'").await, "900,500");
+    assert_says(&schema(&sandbox, &["resume", "--yes"]).expect_code(6), &["Clients have written 2 row(s)"]);
+    schema(&sandbox, &["abort", "--yes"]);
+    assert_eq!(value(&sandbox, "SELECT total FROM sc_after.t WHERE id = 'new'").await?.parse(), Ok(5.0));
     Ok(())
 }
 

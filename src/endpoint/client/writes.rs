@@ -109,20 +109,14 @@ impl Client {
         // A password can be guessed from its digest.
         let digest = digest(&inner, self.dialect, if has_secret_keyword(&inner) { &[] } else { values });
         let tables = Vec::from_iter(changed.iter().map(|(_, table)| table.to_lowercase()));
-        let verdict = self.shared.run_once().verdict_on_write(&database, &digest, &tables);
+        let reads_rows = change.as_ref().is_none_or(|change| reads_rows(&inner, change, self.dialect));
+        let verdict = self.shared.run_once().verdict_on_write(&database, &digest, &tables, reads_rows);
         let doubt = match () {
             () if self.writes.count == MAX_RECORDED_WRITES => Some(Doubt::LastRecorded),
             () if sets_variables(&inner, asked, self.dialect) => Some(Doubt::NeedsResult),
             () => None,
         };
-        let write = Write {
-            database,
-            tables,
-            digest: Some(digest),
-            reads_rows: change.as_ref().is_none_or(|change| reads_rows(&inner, change, self.dialect)),
-            doubt,
-            ..Write::default()
-        };
+        let write = Write { database, tables, digest: Some(digest), reads_rows, doubt, ..Write::default() };
         Ok(Some(Expected { write, text: inner, verdict, after: self.transaction.writes.len() }))
     }
 

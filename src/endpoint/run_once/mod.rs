@@ -187,9 +187,14 @@ impl Sequence {
         Some(Verdict::InDoubt(place, doubt))
     }
 
-    /// The verdict on a new row change of these tables. The tool begins its unfinished step again, and may send the same change in
+    /// The verdict on a new row change that is like an earlier one. The tool begins its unfinished step again, and may send the same change in
     /// another text: with the present time in it, or from a loop that reads what it has written.
-    fn verdict_on_new_write(&self, memory: usize, tables: &[String], queried: &Queried) -> Option<Verdict> {
+    fn verdict_on_new_write(
+        &self,
+        memory: usize,
+        is_alike: &impl Fn(&Write) -> bool,
+        queried: &Queried,
+    ) -> Option<Verdict> {
         if !self.memory.is_own {
             return None;
         }
@@ -197,9 +202,7 @@ impl Sequence {
         let has_run_whole = self.memory.stop.as_ref().is_some_and(|stop| stop.needs_consent);
         let noted = self.followed_by_note(queried);
         let is_pending = |(at, one): &(usize, &Completed)| {
-            let is_data = |write: &Write| {
-                write.tables.iter().any(|table| tables.contains(table)) && !self.is_bookkeeping(write, queried)
-            };
+            let is_data = |write: &Write| is_alike(write) && !self.is_bookkeeping(write, queried);
             // Where each earlier row change has come again, a further one is just new.
             let is_missing = !self.passed.contains(at) || has_run_whole && self.on_other_values.is_some();
             one.digest.is_some()
@@ -302,12 +305,23 @@ impl RunOnce {
     }
 
     /// As [`Self::verdict`], for a row change of these tables.
-    pub(crate) fn verdict_on_write(&self, database: &str, digest: &str, tables: &[String]) -> Verdict {
+    pub(crate) fn verdict_on_write(
+        &self,
+        database: &str,
+        digest: &str,
+        tables: &[String],
+        reads_rows: bool,
+    ) -> Verdict {
+        let is_alike = |earlier: &Write| {
+            // Stranded rows have a question of their own.
+            let is_stranded = self.stranded.iter().any(|early| earlier.digest.as_ref() == Some(&early.digest));
+            (reads_rows || !earlier.reads_rows) && !is_stranded && earlier.tables.iter().any(|it| tables.contains(it))
+        };
         let mut sequences = self.sequences.get(database).into_iter().flatten().enumerate();
         let is_stop = |sequence: &Sequence| sequence.memory.stop.as_ref().is_some_and(|stop| stop.digest == digest);
         match self.verdict(database, digest) {
             Verdict::New if !self.own_sequences(database).any(is_stop) => sequences
-                .find_map(|(at, it)| it.verdict_on_new_write(at, tables, &self.queried))
+                .find_map(|(at, it)| it.verdict_on_new_write(at, &is_alike, &self.queried))
                 .unwrap_or(Verdict::New),
             verdict => verdict,
         }
@@ -395,7 +409,7 @@ impl RunOnce {
         match doubt {
             Doubt::Noted if !sequence.followed_by_note(&self.queried)[place.at] => Some(Answer::PassOver),
             Doubt::Noted if one.write.is_none() && later.iter().any(replaces_it) => Some(Answer::PassOver),
-            Doubt::Noted => Some(Answer::RunAgain).filter(|_| !sequence.memory.may_end_in_failure_mark),
+            Doubt::Noted => (!sequence.memory.may_end_in_failure_mark).then_some(Answer::RunAgain),
             Doubt::TableRecreated => Some(Answer::RunAgain),
             Doubt::OtherCommand | Doubt::Diverged => Some(Answer::PassOver),
             Doubt::SchemaChanged | Doubt::NeedsResult | Doubt::Unconfirmed | Doubt::LastRecorded => None,

@@ -18,7 +18,7 @@ fn memory(history: &str) -> Memory {
         };
         memory.completed.push(Completed {
             digest,
-            write: Some(write).filter(|_| !tables.is_empty()),
+            write: (!tables.is_empty()).then_some(write),
             tables,
             is_after_stop: memory.stop.is_some(),
             undone: text == "UNDONE",
@@ -38,7 +38,7 @@ fn outcomes(memory: Memory, sent: &str) -> String {
     let mut run_once = RunOnce::default();
     run_once.load(BTreeMap::from([(String::new(), vec![memory])]));
     run_once.note_read(["version".to_owned()]);
-    let mut outcome = |text: &str| match run_once.verdict_on_write("", text, &tables(text)) {
+    let mut outcome = |text: &str| match run_once.verdict_on_write("", text, &tables(text), text.contains('+')) {
         Verdict::Done(place) => {
             run_once.skip_as_continuation("", place);
             "pass".to_owned()
@@ -94,6 +94,9 @@ fn what_may_be_meant_as_a_new_statement_is_asked_about() {
         ("t+1 A version:1", "t+1", "Noted"),
         ("t+1 A version:1 !TYPO", "t+1", "Noted"),
         ("A version:1", "log:now A", "run Noted"),
+        // The time in its text is another, after a failure or a kill. A later change of that table is new.
+        ("t+noon !KEY", "t+night KEY", "OtherValues run"),
+        ("t+noon", "t+night t+1", "OtherValues run"),
         ("t+1 ?DROP", "NEW t+1", "run Diverged"),
         ("t+1 version:1 ?DROP", "u:1 t+1", "run Diverged"),
     ] {

@@ -3,14 +3,14 @@
 use super::cost::{estimate_schema_change, node_seconds};
 use super::row_change::{LARGE_WRITE_SET, decide_row_change};
 use super::size::Size;
-use crate::ddl::{Moves, Reason};
+use crate::ddl::{Guard, Moves, Reason};
 use crate::ordering::CLUSTER_HANG;
 use crate::plan::analyze::temporary_tables::{TEMPORARY_TABLE, why_stand_in_needs_consent};
 use crate::plan::rewrite::deterministic::runs_triggers;
 use crate::plan::shadow_table::rather_copy;
 use crate::plan::{
-    Analysis, Decision, Estimate, Job, MAX_ROWS_PER_TRANSACTION, Method, Override, Question, ShadowTable, Situation,
-    StatementRole, Strategy, TRIGGER_FAILS, decide,
+    Analysis, Decision, Estimate, Job, MAX_ROWS_PER_TRANSACTION, Method, Override, Question, Rolling, ShadowTable,
+    Situation, StatementRole, Strategy, TRIGGER_FAILS, decide,
 };
 use crate::reason_code::ReasonCode;
 use std::collections::BTreeSet;
@@ -81,6 +81,10 @@ pub(super) fn verdict(analysis: &Analysis, size: Size, situation: &Situation<'_>
         rsu: &analysis.methods.rolling.compatibility,
         promises: &analysis.methods.rolling.promises,
         rejections: &analysis.methods.rolling.rejections,
+        needs_fence: analysis.methods.rolling.guards.iter().any(|guard| matches!(guard, Guard::Fence { .. }))
+            && analysis.effect.tables.iter().any(|table| situation.sizes.contains_key(table))
+            && analysis.methods.connections.trigger_writers.is_empty()
+            && situation.rolling != Rolling::Offline,
         roll_seconds: estimate_schema_change(analysis, size, Method::Rsu, situation).total_seconds,
         unguardable: situation.unguardable.get(&analysis.index),
         misfits: situation.misfits.get(&analysis.index),

@@ -39,6 +39,8 @@ pub struct Question<'a> {
     pub promises: &'a [String],
     /// The valid application statements that the guard triggers would reject.
     pub rejections: &'a [Rejection],
+    /// The statement converts a table to InnoDB that clients know, and whose writes do not replicate until then.
+    pub needs_fence: bool,
     /// The estimated duration of RSU on all nodes.
     pub roll_seconds: Option<f64>,
     /// Why no trigger can be made on the table.
@@ -300,6 +302,13 @@ fn reject_if_forbidden(question: &Question, way: Strategy, answer: Suitability) 
 fn automatic(question: &Question, toi: Suitability, rsu: Suitability) -> Decision {
     let (toi, rsu) =
         (reject_if_forbidden(question, Strategy::Toi, toi), reject_if_forbidden(question, Strategy::Rsu, rsu));
+    let toi = match toi.acceptable && question.needs_fence && (rsu.guarded || rsu.reason.code == WRITES_REJECTED) {
+        true => {
+            let text = "A write just before the conversion in TOI would reach one node only.";
+            Suitability::no(Reason::new("toi-unfenced", text))
+        }
+        false => toi,
+    };
     if toi.acceptable {
         return Decision::new(Method::Toi, vec![toi.reason]);
     }
@@ -431,6 +440,7 @@ mod tests {
         let promises: Vec<String> = codes.filter(|code| !case.kept.contains(&code.as_str())).collect();
         let max_stall = Duration::from_secs_f64(case.max_stall);
         let decision = decide(&Question {
+            needs_fence: false,
             metadata_only: case.metadata_only,
             stays_here: None,
             rejections: &case.rejections,

@@ -181,10 +181,10 @@ fn cascades(key: &ForeignKey) -> [Option<ReferentialAction>; 2] {
     [key.on_delete, key.on_update].map(|action| Some(action).filter(changes_rows))
 }
 
-/// The foreign keys that forbid the delete of a parent, both before and after the change.
+/// The foreign keys that forbid the delete of a parent, and that the change keeps or replaces. One that will cascade does so already.
 pub(super) fn restricting_links(table: &TableName, Values { before, after }: Values<'_>) -> Vec<Link> {
     let restricts = |key: &&ForeignKey| cascades(key)[0].is_none();
-    let stays = |key: &&ForeignKey| after.foreign_keys.iter().filter(restricts).any(|it| joins_alike(table, key, it));
+    let stays = |key: &&ForeignKey| after.foreign_keys.iter().any(|it| joins_alike(table, key, it));
     before.foreign_keys.iter().filter(restricts).filter(stays).map(|key| Link::of(table, before, key)).collect()
 }
 

@@ -38,14 +38,17 @@ fn a_row_change_that_is_never_committed_is_refused() {
 
 #[test]
 fn a_backfill_spares_what_clients_wrote_where_the_first_value_is_exact() {
+    const AS_STORED: &str = "(`n` <=> DEFAULT(`n`) AND BINARY `n` <=> BINARY DEFAULT(`n`))";
     for (column, between, condition) in [
         ("INT", "", Some("`n` <=> NULL")),
         ("INT NOT NULL", "", Some("`n` <=> 0")),
         ("CHAR(9) NOT NULL", "", Some("(LENGTH(`n`) <=> 0 OR `n` IS NULL AND '' IS NULL)")),
         ("TEXT DEFAULT 'none'", "", Some("CONVERT(`n` USING utf8mb4) COLLATE utf8mb4_nopad_bin <=> 'none'")),
-        ("CHAR(9) DEFAULT '5'", "", None),
-        ("BINARY(9) DEFAULT ''", "", None),
-        ("FLOAT DEFAULT 0.1", "", None),
+        ("CHAR(9) DEFAULT '5'", "", Some(AS_STORED)),
+        ("BINARY(9) DEFAULT ''", "", Some(AS_STORED)),
+        ("FLOAT DEFAULT 0.1", "", Some(AS_STORED)),
+        ("INT DEFAULT (b + 1)", "", None),
+        ("DATETIME DEFAULT NOW()", "", None),
         ("INT", "UPDATE t SET b = 1;", Some("`n` <=> NULL")),
         ("INT", "DELETE FROM u WHERE id = 1;", Some("`n` <=> NULL")),
         ("INT", "UPDATE t SET n = 1;", None),

@@ -51,8 +51,8 @@ impl NewColumn {
         assignable_default(&self.first)
     }
 
-    /// A WHERE condition that no client has written the column. `None` unless it is certain to match the rows that were there: other defaults
-    /// may be stored rounded, converted or in another time zone. `shown` qualifies the column.
+    /// A WHERE condition that no client has written the column. `None` unless it is certain to match the rows that were there.
+    /// `shown` qualifies the column.
     pub(in crate::plan) fn exact_unwritten_condition(&self, shown: &str) -> Option<String> {
         let base = &self.first.data_type.base;
         let is_exact = |value: &String| {
@@ -64,11 +64,24 @@ impl NewColumn {
             };
             is_integer || value == "NULL" || base.has_charset() && (value == "''" || is_word(value.trim_matches('\'')))
         };
+        let name = format!("{shown}{}", quote_name(&self.first.name));
+        // Any other default may be stored rounded or converted, so the server is asked for it.
+        let Some(first) = self.initial_value().filter(is_exact) else {
+            let is_constant = match &self.first.default {
+                ColumnDefault::Literal(_) => *base != BaseType::Timestamp,
+                ColumnDefault::Expression { volatile, columns, user_variables, .. } => {
+                    !volatile && !user_variables && columns.is_empty() && *base != BaseType::Timestamp
+                }
+                _ => false,
+            };
+            let condition = format!("({name} <=> DEFAULT({name}) AND BINARY {name} <=> BINARY DEFAULT({name}))");
+            return (is_constant && self.later.is_empty()).then_some(condition);
+        };
         // A row under a later default that this misses counts as written by a client, which the check then shows.
-        let mut values = vec![self.initial_value().filter(is_exact)?];
+        let mut values = vec![first];
         values.extend(self.later.iter().filter_map(portable_default));
         values.dedup();
-        Some(self.is_one_of(&format!("{shown}{}", quote_name(&self.first.name)), &values))
+        Some(self.is_one_of(&name, &values))
     }
 
     /// A trigger condition: the write has left the column at a default. It may miss one, and never matches another value.

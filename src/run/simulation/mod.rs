@@ -259,6 +259,7 @@ impl Cluster {
     fn survey(&self) -> Answer {
         let complete = self.nodes.iter().all(|node| !node.down);
         let seen = |node: &SimNode| Seen {
+            has_read_only: false,
             unsettled: None,
             unreachable: None,
             primary: true,

@@ -59,8 +59,7 @@ fn under_load(what: &str, steps: &[(u64, Vec<Measured>)]) -> String {
          plain TOI: gap ms |\n|---|---|---|---|---|---|---|---|---|---|\n"
     );
     for (step, measured) in steps {
-        for pair in measured.chunks_exact(2) {
-            let (ours, toi) = (&pair[0], &pair[1]);
+        for [ours, toi] in measured.as_chunks().0 {
             let _ = writeln!(
                 text,
                 "| {step} | {} | {} | {:.2} | {:.2} | {:.1} | {:.1} | {} | {:.2} | {:.1} |",

@@ -8,7 +8,7 @@ use super::ORDERS;
 use crate::folders::{assert_says, in_shop, value};
 use crate::resume::{Running, quick_config};
 use crate::shadow_table::{loaded, schema_under};
-use crate::support::{Test, all_caught_up, other_server, schema, shared};
+use crate::support::{Test, all_caught_up, other_server, schema, schema_with, shared};
 
 pub fn tests() -> Vec<Test> {
     vec![
@@ -20,6 +20,7 @@ pub fn tests() -> Vec<Test> {
         test!(Full, a_table_that_differed_has_its_rows_compared),
         test!(Full, writes_are_mirrored_beside_a_new_json_column),
         test!(Full, triggers_ask_where_clients_draw_insert_ids),
+        test!(Full, what_the_servers_cannot_show_is_asked_once),
         test!(Full, a_node_that_cannot_be_drained_rules_the_roll_out),
     ]
 }
@@ -65,12 +66,12 @@ async fn objects_made_during_a_roll_are_compared_before_the_window_closes() -> R
         schema(&sandbox, &["resume", "--yes"]);
     }
     let said = run.last_event().to_owned();
-    assert_eq!(run.end(), 7, "{said}");
-    assert!(said.contains("differ in shop.next shop.rotated,") && said.contains("MODIFY COLUMN `total`"), "{said}");
-    assert_ne!(value(&sandbox, "SELECT @@GLOBAL.slave_type_conversions").await?, "");
-
-    node.execute_in("shop", "DROP TABLE next, rotated").await?;
-    schema(&sandbox, &["resume", "--yes"]).expect_code(0);
+    assert_eq!(run.end(), 0, "{said}");
+    let widened =
+        "SELECT COUNT(*) FROM information_schema.columns WHERE table_schema = 'shop' AND data_type = 'bigint'";
+    for node in sandbox.nodes() {
+        assert_eq!(node.value(widened).await?.as_deref(), Some("3"));
+    }
     assert_eq!(value(&sandbox, "SELECT @@GLOBAL.slave_type_conversions").await?, "");
     Ok(())
 }
@@ -137,7 +138,10 @@ async fn triggers_ask_where_clients_draw_insert_ids() -> Result<(), Error> {
     loaded(&sandbox, "shop", ORDERS).await;
     let copy = ["--method", "shadow-table", "-e", WIDEN];
     let run = |words: &[&str]| in_shop(&sandbox, &[words, &copy].concat());
-    assert_says(&run(&["plan", "-v"]).expect_code(0), &["LAST_INSERT_ID(expr)"]);
+    // The digests show that nobody does.
+    let toml = std::fs::read_to_string(sandbox.schema_toml()).unwrap();
+    std::fs::write(sandbox.schema_toml(), toml.replace("\"insert-id-lost\", ", "")).unwrap();
+    assert!(!run(&["plan", "-v"]).expect_code(0).stdout.contains("LAST_INSERT_ID"));
     sandbox.nodes()[1].execute_in("shop", "UPDATE orders SET total = LAST_INSERT_ID(total + 1) WHERE id = 1").await?;
     assert_says(&run(&["apply", "--yes"]).expect_code(3), &["Seen lately", "--accept insert-id-lost"]);
     run(&["apply", "--yes", "--accept", "insert-id-lost"]).expect_code(0);
@@ -213,9 +217,7 @@ async fn a_table_that_differed_has_its_rows_compared() -> Result<(), Error> {
     }
     rolled.unwrap().execute_in("shop", job).await?;
     let (code, said) = finish(&sandbox, run);
-    assert!(code == 7 && said.contains("differ in shop.archive shop.next,"), "{said}");
-    node.execute_in("shop", "DROP TABLE archive; ALTER TABLE next MODIFY total BIGINT").await?;
-    assert_says(&schema(&sandbox, &["resume", "--yes"]).expect_code(7), &["took rows while it differed"]);
+    assert!(code == 7 && said.contains("took rows while it differed"), "{said}");
     node.execute_in("shop", "DROP TABLE next").await?;
     schema(&sandbox, &["resume", "--yes"]).expect_code(0);
     Ok(())
@@ -235,5 +237,23 @@ async fn writes_are_mirrored_beside_a_new_json_column() -> Result<(), Error> {
         value(&sandbox, "SELECT SUM(total) FROM shop.orders WHERE id IN (1, 2, 9000) AND layout = ''").await?,
         "8"
     );
+    Ok(())
+}
+
+async fn what_the_servers_cannot_show_is_asked_once() -> Result<(), Error> {
+    let sandbox = shared().await;
+    loaded(&sandbox, "shop", ORDERS).await;
+    let (toml, config) =
+        (std::fs::read_to_string(sandbox.schema_toml()).unwrap(), sandbox.dir().join("unanswered.toml"));
+    let head = toml.split_once("[policy]").unwrap().0;
+    for (method, sql, code) in
+        [("shadow-table", WIDEN, "insert-id-lost"), ("rsu", "ALTER TABLE orders ADD KEY (note)", "lock-released")]
+    {
+        let (line, plan) = (format!("accept = [\"{code}\"]"), ["plan", "-D", "shop", "--method", method, "-e", sql]);
+        std::fs::write(&config, head).unwrap();
+        assert_says(&schema_with(&config, &plan).expect_code(3), &[&line]);
+        std::fs::write(&config, format!("{head}[policy]\n{line}")).unwrap();
+        schema_with(&config, &plan).expect_code(0);
+    }
     Ok(())
 }

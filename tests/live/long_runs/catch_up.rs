@@ -41,7 +41,7 @@ async fn beside_its_estimate() -> Result<Completion, Error> {
         let mut conn = nodes[1 + client as usize % 2].connect().await?;
         clients.spawn(async move {
             let mut ticks = interval(Duration::from_secs(CLIENTS.into()) / writes);
-            for count in 0_u64.. {
+            for count in 0..u64::MAX {
                 ticks.tick().await;
                 let id = u64::from(client * ROWS) + count * 7_919 % u64::from(ROWS);
                 conn.query_drop(format!("update app.t set n = n + 1 where id = {id}")).await.unwrap();

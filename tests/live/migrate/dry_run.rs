@@ -124,7 +124,8 @@ impl Course {
             of_plan.dedup();
             methods.extend(of_plan.into_iter().filter(|method| method != "TOI"));
         }
-        Ok(Self { methods, questions, warnings, large_write_sets: log.matches("as one write set").count() })
+        let is_announcement = |line: &&str| line.contains("as one write set") && !line.contains("large-write-set@");
+        Ok(Self { methods, questions, warnings, large_write_sets: log.lines().filter(is_announcement).count() })
     }
 }
 

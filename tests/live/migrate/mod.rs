@@ -515,7 +515,7 @@ async fn what_was_rolled_back_is_not_done_twice() -> Result<(), Error> {
     ran(migrate(&sandbox, &[], &command)).expect_code(1);
     sandbox.nodes()[1].execute_in("twice", "delete from u").await?;
     for (total, times) in [("60000", "the first time"), ("120000", "after it was committed")] {
-        ran(migrate(&sandbox, &[], &command)).expect_code(0);
+        ran(migrate(&sandbox, &["--accept", "large-write-set"], &command)).expect_code(0);
         let sum = "set statement wsrep_sync_wait = 1 for select sum(n) from twice.t";
         assert_eq!(sandbox.nodes()[1].value(sum).await?.as_deref(), Some(total), "{times}");
         sandbox.nodes()[1].execute_in("twice", "delete from u").await?;

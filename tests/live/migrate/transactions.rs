@@ -234,7 +234,7 @@ async fn a_rollback_leaves_no_row_changed() -> Result<(), Error> {
 async fn a_rollback_erases_no_value_of_a_client() -> Result<(), Error> {
     let sandbox = shared().await;
     tables(&sandbox, "tx_spared", LARGE).await?;
-    let deploy = Deploy::start(&sandbox, "tx_spared", &[]);
+    let deploy = Deploy::start(&sandbox, "tx_spared", &["--yes"]);
     let mut tool =
         deploy.session(&["SET AUTOCOMMIT = 0", "ALTER TABLE t ADD at TIMESTAMP NULL ON UPDATE NOW(), ADD n INT"]).await;
     send(&mut tool, &["UPDATE t SET n = id WHERE id % 20 = 0", "ROLLBACK"]).await;
@@ -353,7 +353,7 @@ async fn every_kind_of_commit_settles_the_rows() -> Result<(), Error> {
     assert_eq!(error_code(tool.query_drop("ALTER TABLE u DROP added").await), Some(NEEDS_ANSWER));
     send(&mut tool, &["ROLLBACK"]).await;
     let said = deploy.exit(1).expect_code(1).stderr;
-    assert!(said.matches(" chunks\n").count() == 8 && !said.contains("rows stay"), "{said}");
+    assert!(said.matches("2800 rows changed").count() == 8 && !said.contains("rows stay"), "{said}");
     assert_eq!(added(&sandbox, "tx_commits").await?, "8");
 
     let deploy = Deploy::start(&sandbox, "tx_commits", &NO_ROLLBACK);

@@ -13,6 +13,7 @@ use crate::support::{schema_with, shared};
 fn difference(release: Release, case: &Case) -> Option<&'static str> {
     match (release.0, case.name) {
         (2, "rsu-guards") => Some("Statement 1, triggers."),
+        (..=9, "rows") => Some("Saved: none. Today: a watch on app.t."),
         (_, "pt-osc") => Some("Saved: PT-OSC. Today: SHADOW-TABLE."),
         _ => None,
     }

@@ -71,7 +71,7 @@ async fn equal_rows_stay_as_many() -> Result<(), Error> {
     for (at, node) in sandbox.nodes().iter().enumerate() {
         clients.push(tokio::spawn(client(node.connect().await?, at * 1_000, stop.clone())));
     }
-    let change = apply("st_keyless", "ALTER TABLE heap ADD id BIGINT AUTO_INCREMENT PRIMARY KEY FIRST");
+    let change = numbering("st_keyless", "ALTER TABLE heap ADD id BIGINT AUTO_INCREMENT PRIMARY KEY FIRST");
     assert!(matches!(wire.run(&change, super::is_chunk).await, End::Killed(_)));
     wire.finish(&["abort"]).await;
     assert_eq!(value(&sandbox, OTHER_TABLES).await?, "0");
@@ -91,12 +91,17 @@ async fn equal_rows_stay_as_many() -> Result<(), Error> {
     Ok(())
 }
 
+/// The command for a first key, whose numbers may follow an index.
+fn numbering<'a>(database: &'a str, sql: &'a str) -> Vec<&'a str> {
+    [&apply(database, sql)[..], &["--accept", "values-change"]].concat()
+}
+
 async fn the_rows_choose_the_index() -> Result<(), Error> {
     const TABLE: &str = "CREATE TABLE t (deleted_at DATETIME, request BIGINT, KEY (deleted_at), KEY (request));
         INSERT INTO t SELECT NULL, seq FROM seq_1_to_6000";
     let sandbox = shared().await;
     loaded(&sandbox, "st_ties", TABLE).await;
-    let change = apply("st_ties", "ALTER TABLE t ADD id INT AUTO_INCREMENT PRIMARY KEY");
+    let change = numbering("st_ties", "ALTER TABLE t ADD id INT AUTO_INCREMENT PRIMARY KEY");
     schema(&sandbox, &[&change[..], &["--yes"]].concat()).expect_code(0);
     assert_eq!(value(&sandbox, "SELECT COUNT(id) FROM st_ties.t").await?, "6000");
     Ok(())
@@ -106,7 +111,7 @@ async fn the_ids_must_suffice() -> Result<(), Error> {
     const TABLE: &str = "CREATE TABLE t (k INT, KEY (k)); INSERT INTO t SELECT seq FROM seq_1_to_100";
     let sandbox = shared().await;
     loaded(&sandbox, "st_ids", TABLE).await;
-    let change = apply("st_ids", "ALTER TABLE t ADD id TINYINT AUTO_INCREMENT PRIMARY KEY");
+    let change = numbering("st_ids", "ALTER TABLE t ADD id TINYINT AUTO_INCREMENT PRIMARY KEY");
     assert_says(&schema(&sandbox, &[&change[..], &["--yes"]].concat()).expect_code(3), &["Use BIGINT"]);
     Ok(())
 }

@@ -55,7 +55,7 @@ pub async fn indexes_of_every_kind_raise_no_alarm_under_writes() -> Result<(), E
     fill(&sandbox, tables).await?;
     let mut conn = sandbox.nodes()[0].connect().await?;
     let writer = tokio::spawn(async move {
-        for round in 0.. {
+        for round in 0..u64::MAX {
             conn.query_drop(format!("update d.t set f = f + 1, c = '{round}' where id % 500 = {round} % 500"))
                 .await
                 .unwrap();

@@ -194,6 +194,7 @@ fn seen_of(
         unsettled: None,
         synced: it.state == 4,
         desync: it.desync,
+        has_read_only: it.has_read_only,
         serving: true,
         remembered: false,
         busy: look.busy.as_ref().map(|busy| busy.text.clone()).or_else(|| {

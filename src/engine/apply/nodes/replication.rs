@@ -62,7 +62,8 @@ impl Nodes {
             if let (name, Ok(found @ [_, ..])) = (self.name(node), threads.as_deref()) {
                 self.threads_at_start
                     .iter_mut()
-                    .for_each(|all| _ = all.entry(name.clone()).or_insert(found.len() as u64));
+                    .filter(|all| all.is_empty())
+                    .for_each(|all| _ = all.insert(name.clone(), found.len() as u64));
             }
             let Err(error) = async { self.stop_threads(node, threads?).await }.await else { continue };
             let is_lasting = error.is_denied() || matches!(error, ClusterError::Unsupported(_));

@@ -1,4 +1,4 @@
-//! Compares the tables and views that others have made during a roll.
+//! Compares the tables and views that others have made during a roll, and gives such a table the new definition everywhere.
 //!
 //! Each node runs CREATE TABLE .. LIKE and CREATE VIEW .. SELECT * against its own schema, and a rotation by RENAME takes a table
 //! away half-rolled. Such a table must be found before the conversion window closes, or its first row costs a node.
@@ -13,14 +13,20 @@ use crate::cluster::facts::table_marks::TableIds;
 use crate::cluster::journal::Journal;
 use crate::cluster::{ClusterError, Session, agreement, quote_text};
 use crate::engine::apply::context::Context;
+use crate::engine::apply::safeguard::send_error::SendError;
+use crate::engine::apply::sender::Sender;
+use crate::ordering::NodeDdl;
 use crate::plan::Method;
 use crate::run::{Answer, Fault, FaultKind, Goal, State};
-use crate::sql::{TableName, without_secrets};
+use crate::sql::{SessionSetup, TableName, without_secrets};
 use crate::text::shell_word;
-use crate::verify::{Difference, ObjectKind, Scope};
+use crate::verify::{Difference, Object, ObjectKind, Scope, repair_statements};
 
 /// The name of the journal's list that holds the [`Listing`], for a resumed run.
 const LIST: &str = "objects-before-roll";
+
+/// The most rows of a table that is altered on nodes in service, whose appliers wait meanwhile.
+const MAX_REPAIRED_ROWS: u64 = 10_000;
 
 #[derive(Serialize, Deserialize)]
 struct Listing {
@@ -56,7 +62,21 @@ pub(crate) async fn compare(cx: &mut Context<'_>, state: &State) -> Result<BTree
     if cx.pass.method() != Some(Method::Rsu) || !is_level || cx.nodes.mode.must_go_on {
         return Ok(BTreeSet::new());
     }
-    let (differences, differed) = differences(cx).await.unwrap_or_else(|error| {
+    let mut found = differences(cx).await;
+    if let Ok((differences @ [_, ..], _)) =
+        found.as_ref().map(|(differences, differed)| (differences.as_slice(), differed))
+        && state.goal == Goal::Forward
+    {
+        for difference in differences {
+            if let Err(SendError::NotSent(error) | SendError::Failed(error)) =
+                Box::pin(follow_first_node(cx, &difference.object)).await
+            {
+                tracing::info!("{} could not be given one definition. {error}", difference.name);
+            }
+        }
+        found = self::differences(cx).await;
+    }
+    let (differences, differed) = found.unwrap_or_else(|error| {
         cx.hint(format!(
             "Tables that others made during the roll were not compared. `schema verify` does that. {error}"
         ));
@@ -78,6 +98,31 @@ pub(crate) async fn compare(cx: &mut Context<'_>, state: &State) -> Result<BTree
         cx.hint(text.clone());
     }
     Err(Answer::Failed(Fault::new(FaultKind::Unknown, text)))
+}
+
+/// Gives a small table the definition that it has on the first node, which has had the change for the longest time. Anything but an
+/// ALTER TABLE is left to a person.
+async fn follow_first_node(cx: &mut Context<'_>, object: &Object) -> Result<(), SendError> {
+    let (table, setup) = (TableName::new(&object.database, &object.name), SessionSetup::in_database(&*object.database));
+    let found = agreement(&cx.nodes.connector, &Scope::of_tables([table.clone()].into())).await;
+    let definition = |node: usize| {
+        let (_, snapshot) = found.snapshots.iter().find(|(name, _)| *name == cx.nodes.all[node].name)?;
+        snapshot.objects.get(object)
+    };
+    let mut list = Vec::new();
+    for node in (1..cx.nodes.len()).filter(|node| definition(*node) != definition(0)) {
+        let statements = repair_statements(object, definition(node), definition(0));
+        list.extend(statements.iter().map(|sql| NodeDdl::new(node, &setup, sql)));
+    }
+    if list.is_empty() || !list.iter().all(|ddl| ddl.sql.starts_with("ALTER TABLE ")) {
+        return Ok(());
+    }
+    let beyond_limit = format!("SELECT 1 FROM {} LIMIT {MAX_REPAIRED_ROWS}, 1", table.quoted());
+    if cx.nodes.writer_observer().await?.query(&beyond_limit).await?.first().is_none() {
+        Sender::InRun(cx).on_each_node(&list).await?;
+        cx.hint(format!("Somebody has made {table} during the roll. It has the new definition on all nodes now."));
+    }
+    Ok(())
 }
 
 /// How the new objects differ now, and which of the new tables have ever differed.

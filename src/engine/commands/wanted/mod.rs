@@ -132,7 +132,7 @@ impl<'a> Differ<'a> {
         let Some(object) = wanted.keys().chain(reached.keys()).find(is_missed) else { return Ok(()) };
         let text = |schema: &Schema| schema.get(object).map(|it| it.scratch_statement() + "\n").unwrap_or_default();
         let lines =
-            similar::TextDiff::from_lines(&text(&reached), &text(wanted)).unified_diff().context_radius(0).to_string();
+            similar::TextDiff::from_lines(text(&reached), text(wanted)).unified_diff().context_radius(0).to_string();
         Err(unproven(object, "The one that was tried leaves another definition.".to_owned()).hint(lines.trim_end()))
     }
 }
