@@ -241,10 +241,13 @@ async fn a_stopped_run_and_a_kept_table_get_safe_triggers() -> Outcome {
     run.signal(Signal::SIGKILL);
     run.end();
     downgrade(&sandbox, "cs_old").await?;
+    let as_format_7 = "UPDATE galera_schema.run SET plan = JSON_REPLACE(plan, '$.stored_by.format', 7, '$.basis.format', 7) \
+                       WHERE state = 'running'";
+    sandbox.nodes()[0].execute(as_format_7).await?;
     assert_eq!(unsafe_tables(&sandbox), r#"["cs_old.t"]"#);
     let mut resumed = Running::start(config.path(), &["resume", "--yes"]);
     while !resumed.last_event().contains("earlier release has left on cs_old.t were replaced") {
-        assert!(resumed.next_event());
+        assert!(resumed.next_event() && !resumed.last_event().contains(r#""kind":"paused""#));
     }
     assert_eq!(unsafe_tables(&sandbox), "[]");
     resumed.signal(Signal::SIGKILL);

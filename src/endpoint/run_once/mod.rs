@@ -315,7 +315,7 @@ impl RunOnce {
         let is_alike = |earlier: &Write| {
             // Stranded rows have a question of their own.
             let is_stranded = self.stranded.iter().any(|early| earlier.digest.as_ref() == Some(&early.digest));
-            (reads_rows || !earlier.reads_rows) && !is_stranded && earlier.tables.iter().any(|it| tables.contains(it))
+            earlier.reads_rows == reads_rows && !is_stranded && earlier.tables.iter().any(|it| tables.contains(it))
         };
         let mut sequences = self.sequences.get(database).into_iter().flatten().enumerate();
         let is_stop = |sequence: &Sequence| sequence.memory.stop.as_ref().is_some_and(|stop| stop.digest == digest);

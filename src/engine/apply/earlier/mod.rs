@@ -17,7 +17,7 @@ use crate::stored;
 pub(super) async fn repair(cx: &mut Context<'_>, found: &FoundRun, state: &State) -> Result<(), ClusterError> {
     let format = stored::format_of(&found.run.plan);
     let has_triggers = cx.plan.statements.iter().any(|it| !it.watches.is_empty() || !it.shadow_tables().is_empty());
-    if has_triggers {
+    if format <= stored::triggers::LAST_UNSAFE_FORMAT && has_triggers {
         triggers::replace_unsafe(cx).await?;
     }
     let Some(first) = cx.pass.statement(0).filter(|_| state.method.copy().is_there() && !state.method.sent()) else {
