@@ -9,6 +9,7 @@ use crate::ddl::ast::Kind;
 use crate::endpoint::{Change, Endpoint, Reply};
 use crate::engine::Signals;
 use crate::engine::runtime::reporter::Listener;
+use crate::ordering::CLUSTER_HANG;
 use crate::plan::{COPIED_MEANWHILE, DATA_LOSS, Method, Plan, PlannedStatement, WRITE_STALL};
 use crate::report::run::one_line;
 
@@ -58,10 +59,10 @@ impl Migration<'_> {
         let (sql, id) = (&change.sql, statement_id(session.default_database(), &change.sql, change.dialect));
         let Ok(planned) = self.plan(endpoint, session, sql, &id).await else { return Ok(None) };
         session.refuse_settings_of_one_node(&planned.plan)?;
-        without_run::refuse_hanging_ddl(self.connector, self.settings, endpoint, &planned.plan).await?;
+        let hang = without_run::refuse_hanging_ddl(self.connector, self.settings, endpoint, &planned.plan).await?;
         let mut question = Question::about(&id, sql);
         let shown = planned.plan.shown();
-        for (code, text) in shown.statements.iter().flat_map(unprotected) {
+        for (code, text) in shown.statements.iter().flat_map(unprotected).chain(hang.map(|text| (CLUSTER_HANG, text))) {
             if !self.terms.accepts(code, &id) {
                 question.add(code, text);
             }

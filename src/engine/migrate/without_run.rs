@@ -8,7 +8,7 @@ use crate::endpoint::{Change, Endpoint, Reply};
 use crate::engine::apply::context::tool_request::ClientSession;
 use crate::engine::apply::safeguard::speller::{NotDone, Request, Speller};
 use crate::failure::Failure;
-use crate::ordering::{CLUSTER_HANG, Form};
+use crate::ordering::{CLUSTER_HANG, Form, long_hang_warning};
 use crate::plan::Plan;
 
 /// A speller for the statements of this plan.
@@ -52,25 +52,28 @@ pub(super) async fn send(
 }
 
 /// Refuses the plan of a CALL or a block if its DDL could hang the cluster. The server runs that as it is written.
+/// DDL that lasts is a question even beside quiet tables: returns its warning.
 pub(super) async fn refuse_hanging_ddl(
     connector: &Connector,
     settings: &Settings,
     endpoint: &Endpoint,
     plan: &Plan,
-) -> Result<(), Failure> {
+) -> Result<Option<String>, Failure> {
     const IN_PROCEDURE_REASON: &str = "It stands in a procedure or a block, which `schema apply` can run safely.";
     let mut speller = speller(settings, plan);
     let check = async |observer: &mut Session| {
+        let mut warning = None;
         for statement in &plan.statements {
             let request = Request::of_migration(&statement.source.sql, &statement.source);
             let ordered = speller.spell_safely(observer, request).await?;
-            if statement.outlasts_quiet_time() {
-                speller.refuse_long_exposure(&ordered, IN_PROCEDURE_REASON)?;
+            if let Some(table) = ordered.exposed_table().filter(|_| statement.outlasts_quiet_time()) {
+                warning.get_or_insert_with(|| long_hang_warning(table));
+            } else {
+                speller.fall_back_to_written(observer, ordered, IN_PROCEDURE_REASON).await?;
             }
-            speller.fall_back_to_written(observer, ordered, IN_PROCEDURE_REASON).await?;
             speller.update_graph(request, true);
         }
-        Ok(())
+        Ok(warning)
     };
     Ok(connector.observe(endpoint.node(), check).await?)
 }

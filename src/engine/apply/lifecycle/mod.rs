@@ -190,7 +190,7 @@ async fn conclude(executor: Executor<'_>, machine: &Machine, facts: Facts, mut e
         // The lease times out by itself; the run stays open, and `resume` finds that nothing is left to do.
         ending.left.push(format!("The end of the run is not in the journal. {error}"));
     }
-    if let Some(standing) = standing {
+    if let Some(standing) = standing.filter(|_| ending.way_on != WayOn::Look) {
         cx.report(Event::Standing(standing));
     }
     let finished = Event::RunFinished {

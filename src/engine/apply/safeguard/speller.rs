@@ -11,9 +11,7 @@ use crate::ddl::ast::Kind;
 use crate::ddl::model::Column;
 use crate::ddl::parse;
 use crate::engine::shadow_table::surroundings::exact_definition;
-use crate::ordering::{
-    Ddl, DdlFootprint, Form, NodeDdl, Spelling, TableGraph, Trial, can_hang, hang_warning, long_hang_warning,
-};
+use crate::ordering::{Ddl, DdlFootprint, Form, NodeDdl, Spelling, TableGraph, Trial, can_hang, hang_warning};
 use crate::plan::{Route, StatementSource};
 use crate::server_error;
 use crate::sql::{Dialect, TableName, dialect_after};
@@ -64,6 +62,11 @@ pub(crate) struct Ordered {
 }
 
 impl Ordered {
+    /// A connected table whose writes could hang the cluster, if the statement is sent as it is written.
+    pub(crate) fn exposed_table(&self) -> Option<&TableName> {
+        self.unordered.first()
+    }
+
     pub(crate) fn sql(&self) -> String {
         self.spelling.as_ref().map_or_else(|| self.written.clone(), Spelling::sql)
     }
@@ -255,16 +258,6 @@ impl Speller {
             return Err(ClusterError::WouldHang(format!("The statement was not sent. {}{why}", hang_warning(&table))));
         }
         Ok(Ordered { spelling: None, ..ordered })
-    }
-
-    /// Refuses a statement that would be sent as written, and would last, if it has connected tables.
-    pub(crate) fn refuse_long_exposure(&self, ordered: &Ordered, why: &str) -> Result<(), ClusterError> {
-        match ordered.unordered.first().filter(|_| !self.accepts_hang) {
-            Some(table) => {
-                Err(ClusterError::WouldHang(format!("The statement was not sent. {} {why}", long_hang_warning(table))))
-            }
-            None => Ok(()),
-        }
     }
 
     /// The other tables that a statement locks or names.

@@ -60,8 +60,12 @@ pub(super) async fn run(
         baseline.check(connector, &seen, &[]).await.map_or(Ok(()), Err)?;
     }
     if !seen.any_client {
-        let failure = Failure::unobservable(format!("{} The dry run has seen nothing.", super::NO_CLIENT));
-        return Err(if args.unconfined { failure } else { failure.hint(CONFINED) });
+        let text = format!("{} The dry run has seen nothing.", super::NO_CLIENT);
+        return Err(match (args.unconfined, code) {
+            (true, _) => Failure::unobservable(text),
+            (false, 0) => Failure::unobservable(text).hint(CONFINED),
+            (false, _) => Failure::refused(text).hint(CONFINED),
+        });
     }
     if code != 0 && !args.unconfined {
         output::note(CONFINED);
