@@ -1,7 +1,7 @@
 //! The questions about a site that the servers may be unable to answer. `accept` in `[policy]` answers each once and for all.
 
 use super::check::{Finding, REPLICATION_STOPS, Verdict};
-use super::{LOCK_RELEASED, Plan};
+use super::{LOCK_RELEASED, Plan, Policy};
 
 /// The `--accept` code for triggers on a table whose clients draw numbers by `LAST_INSERT_ID(expr)`.
 pub(crate) const INSERT_ID_LOST: &str = "insert-id-lost";
@@ -35,7 +35,11 @@ impl SiteQuestion {
     }
 
     pub(crate) fn is_answered(self, plan: &Plan) -> bool {
-        plan.accepts(self.code()) || plan.policy.accept.iter().any(|code| code == self.code())
+        plan.accepts(self.code()) || self.is_answered_by(&plan.policy)
+    }
+
+    pub(crate) fn is_answered_by(self, policy: &Policy) -> bool {
+        policy.accept.iter().any(|code| code == self.code())
     }
 
     /// The finding that asks. `otherwise` says how the run could see for itself.

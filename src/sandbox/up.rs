@@ -16,6 +16,7 @@ use super::process::{self, Process, RunAs};
 use super::server::Server;
 use super::shape::{self, Shape};
 use super::{files, ports};
+use crate::plan::site_answers::SiteQuestion;
 use crate::retry::{Backoff, retry};
 
 /// The longest path that a unix socket may have, less the longest name that a sandbox puts below its folder.
@@ -374,7 +375,7 @@ min_serving = {serving}
 "
         );
         if !self.record.shows_clients {
-            text += "accept = [\"insert-id-lost\", \"lock-released\", \"replication-stops\"]\n";
+            text += &format!("accept = {:?}\n", SiteQuestion::ALL.map(SiteQuestion::code));
         }
         text
     }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::{NextStart, ProviderVersion, Target};
 
 /// Why a node's drain would be refused today.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Undrainable {
     pub(crate) why: String,
     /// The nodes that would get its sessions.

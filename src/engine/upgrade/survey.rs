@@ -22,8 +22,7 @@ use crate::host::{Finished, Outcome, Shell, Template, Values, quote};
 use crate::join::join_all;
 use crate::plan::facts::{NodeObservation, seen_node};
 use crate::run::RunKind;
-use crate::upgrade::Undrainable;
-use crate::upgrade::{Entry, Packages, ProviderVersion, Surroundings, Target, UpgradePlan};
+use crate::upgrade::{Entry, Packages, ProviderVersion, Surroundings, Target, Undrainable, UpgradePlan};
 
 /// The time between the two observations from which rates are computed.
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);

@@ -68,14 +68,14 @@ impl NewColumn {
         // Any other default may be stored rounded or converted, so the server is asked for it.
         let Some(first) = self.initial_value().filter(is_exact) else {
             let is_constant = match &self.first.default {
-                ColumnDefault::Literal(_) => *base != BaseType::Timestamp,
+                ColumnDefault::Literal(_) => true,
                 ColumnDefault::Expression { volatile, columns, user_variables, .. } => {
-                    !volatile && !user_variables && columns.is_empty() && *base != BaseType::Timestamp
+                    !volatile && !user_variables && columns.is_empty()
                 }
                 _ => false,
             };
             let condition = format!("({name} <=> DEFAULT({name}) AND BINARY {name} <=> BINARY DEFAULT({name}))");
-            return (is_constant && self.later.is_empty()).then_some(condition);
+            return (is_constant && *base != BaseType::Timestamp && self.later.is_empty()).then_some(condition);
         };
         // A row under a later default that this misses counts as written by a client, which the check then shows.
         let mut values = vec![first];

@@ -198,6 +198,7 @@ async fn a_retry_after_a_rollback_is_no_question() -> Result<(), Error> {
     tables(&sandbox, "dry_retry").await?;
     let sql = "SET autocommit = 0; UPDATE t SET v = v + 1; ROLLBACK; UPDATE t SET v = v + 1; COMMIT";
     let forecast = both_ways(&sandbox, "100ms", "dry_retry", sql).await?;
+    assert_eq!(forecast["next"].to_string().matches('@').count(), 1, "{forecast:#}");
     assert_eq!(forecast["next"].to_string().matches("--accept large-write-set@").count(), 1, "{forecast:#}");
     assert!(!forecast.to_string().contains("run-again"), "{forecast:#}");
     Ok(())

@@ -18,7 +18,7 @@ pub(super) async fn ask(connector: &Connector, settings: &Settings, may_ask: boo
     let mut answers = Vec::new();
     for (question, is_shown) in shown {
         let (code, claim) = (question.code(), question.claim());
-        if is_shown || settings.policy.accept.iter().any(|given| given == code) {
+        if is_shown || question.is_answered_by(&settings.policy) {
             continue;
         }
         match &mut terminal {

@@ -59,11 +59,11 @@ impl Nodes {
         };
         for (node, threads) in self.on_all(look).await.into_iter().enumerate() {
             // The count at the start may have failed on this node.
-            if let (name, Ok(found @ [_, ..])) = (self.name(node), threads.as_deref()) {
-                self.threads_at_start
-                    .iter_mut()
-                    .filter(|all| all.is_empty())
-                    .for_each(|all| _ = all.insert(name.clone(), found.len() as u64));
+            if let (name, Ok(found @ [_, ..])) = (self.name(node), threads.as_deref())
+                && let Some(counts) = &mut self.threads_at_start
+                && counts.is_empty()
+            {
+                counts.insert(name, found.len() as u64);
             }
             let Err(error) = async { self.stop_threads(node, threads?).await }.await else { continue };
             let is_lasting = error.is_denied() || matches!(error, ClusterError::Unsupported(_));

@@ -62,21 +62,7 @@ pub(crate) async fn compare(cx: &mut Context<'_>, state: &State) -> Result<BTree
     if cx.pass.method() != Some(Method::Rsu) || !is_level || cx.nodes.mode.must_go_on {
         return Ok(BTreeSet::new());
     }
-    let mut found = differences(cx).await;
-    if let Ok((differences @ [_, ..], _)) =
-        found.as_ref().map(|(differences, differed)| (differences.as_slice(), differed))
-        && state.goal == Goal::Forward
-    {
-        for difference in differences {
-            if let Err(SendError::NotSent(error) | SendError::Failed(error)) =
-                Box::pin(follow_first_node(cx, &difference.object)).await
-            {
-                tracing::info!("{} could not be given one definition. {error}", difference.name);
-            }
-        }
-        found = self::differences(cx).await;
-    }
-    let (differences, differed) = found.unwrap_or_else(|error| {
+    let (differences, differed) = differences_after_repair(cx, state.goal).await.unwrap_or_else(|error| {
         cx.hint(format!(
             "Tables that others made during the roll were not compared. `schema verify` does that. {error}"
         ));
@@ -98,6 +84,24 @@ pub(crate) async fn compare(cx: &mut Context<'_>, state: &State) -> Result<BTree
         cx.hint(text.clone());
     }
     Err(Answer::Failed(Fault::new(FaultKind::Unknown, text)))
+}
+
+/// As [`differences`]. A roll that goes forward first repairs what it can.
+async fn differences_after_repair(
+    cx: &mut Context<'_>,
+    goal: Goal,
+) -> Result<(Vec<Difference>, BTreeSet<TableName>), ClusterError> {
+    let (found, differed) = differences(cx).await?;
+    if found.is_empty() || goal != Goal::Forward {
+        return Ok((found, differed));
+    }
+    for Difference { name, object, .. } in &found {
+        if let Err(SendError::NotSent(error) | SendError::Failed(error)) = Box::pin(follow_first_node(cx, object)).await
+        {
+            tracing::info!("{name} could not be given one definition. {error}");
+        }
+    }
+    differences(cx).await
 }
 
 /// Gives a small table the definition that it has on the first node, which has had the change for the longest time. Anything but an
