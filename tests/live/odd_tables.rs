@@ -13,8 +13,8 @@ pub fn tests() -> Vec<Test> {
         test!(Full, a_copy_stays_in_the_tables_data_directory),
         test!(Full, a_reference_system_is_pulled_declared_and_reverted),
         test!(Full, partitions_that_the_server_adds_are_no_difference),
-        test!(Full, compressed_values_are_weighed_unpacked),
-        test!(Full, a_plan_may_be_larger_than_a_packet),
+        test!(Long, compressed_values_are_weighed_unpacked),
+        test!(Long, a_plan_may_be_larger_than_a_packet),
         test!(Full, a_conversion_with_a_new_key_is_advised_in_two_statements),
     ]
 }

@@ -17,7 +17,7 @@ use crate::support::{Need, Test, all_caught_up, schema, until};
 
 pub fn tests() -> Vec<Test> {
     let next_series = Need { what: "the next series from Debian's archive", is_met: || fetched(NEXT_SERIES).is_some() };
-    vec![test!(Full, is_off_during_ddl_and_comes_back).needs(next_series)]
+    vec![test!(Long, is_off_during_ddl_and_comes_back).needs(next_series)]
 }
 
 const TABLES: &str = "CREATE TABLE t (id INT PRIMARY KEY, n INT NOT NULL); INSERT INTO t VALUES (1, 0);

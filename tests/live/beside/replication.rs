@@ -22,7 +22,7 @@ use crate::support::{Test, all_caught_up, other_server, program, schema, until};
 
 pub fn tests() -> Vec<Test> {
     vec![
-        test!(Full, outlives_a_dozen_drawn_changes),
+        test!(Long, outlives_a_dozen_drawn_changes),
         test!(Search, outlives_a_hundred_drawn_changes).within(Duration::from_secs(900)),
         test!(Full, keeps_its_relay_log_and_outlives_a_stop_that_still_waits),
         test!(Full, stays_stopped_after_a_failover),

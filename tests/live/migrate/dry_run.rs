@@ -24,7 +24,8 @@ pub fn tests() -> Vec<Test> {
     ];
     for (framework, session) in RECORDED {
         let name = format!("migrate::dry_run::the_statements_of_{framework}_run_as_foreseen");
-        tests.push(Test::new(Tier::Full, &name, move || recorded_statements_run_as_foreseen(framework, session)));
+        let tier = if framework == "django" { Tier::Full } else { Tier::Long };
+        tests.push(Test::new(tier, &name, move || recorded_statements_run_as_foreseen(framework, session)));
     }
     tests
 }

@@ -7,7 +7,7 @@ use mysql_async::prelude::Queryable;
 
 use super::{columns, config, ran, script, through};
 use crate::folders::{assert_says, value};
-use crate::support::{Ran, Test, database, shared, until};
+use crate::support::{Ran, Test, all_caught_up, database, shared, until};
 
 /// The tests of this area.
 pub fn tests() -> Vec<Test> {
@@ -52,6 +52,7 @@ async fn a_row_that_comes_at_the_last_moment_stays() -> Result<(), Error> {
     let sandbox = shared().await;
     database(&sandbox, "late").await;
     sandbox.nodes()[0].execute_in("late", "create table t (id int primary key)").await?;
+    all_caught_up(&sandbox).await;
     // The DROP is planned on the empty table, and then waits for this transaction.
     let mut client = mysql_async::Conn::new(sandbox.app_opts()?).await.unwrap();
     client.query_drop("begin; select * from late.t").await.unwrap();

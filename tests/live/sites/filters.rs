@@ -9,7 +9,7 @@ use crate::support::{PATIENCE, Ran, Test, all_caught_up, shared};
 
 pub fn tests() -> Vec<Test> {
     vec![
-        test!(Full, that_show),
+        test!(Long, that_show),
         test!(Long, that_are_hidden),
         test!(Full, a_journal_that_one_node_has),
         test!(Long, each_method_once_they_pass_the_journal),

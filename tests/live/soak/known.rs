@@ -32,6 +32,7 @@ const TABLES: &str = "
     CREATE TRIGGER emptied AFTER UPDATE ON shelf FOR EACH ROW
         IF NEW.n < 0 THEN INSERT INTO reorder (n) VALUES (NEW.id); END IF";
 
+const ROWS_OF_A_CLIENT: u64 = 33;
 const UPDATE_CHILD: &[&str] = &["UPDATE book SET n = n + 1 WHERE id = ?"];
 const INSERT_PARENT: &[&str] = &["INSERT INTO author (n) VALUES (?)"];
 const CHANGE_NOTHING: &[&str] = &["UPDATE price SET n = n WHERE id = ?"];
@@ -107,7 +108,9 @@ pub fn tests() -> Vec<Test> {
 
 impl Application for Case {
     fn requests(&self, cycle: Cycle<'_>) -> Vec<Request> {
-        let id = cycle.dice.up_to(200).to_string();
+        // Each client has rows of its own. Conflicts over rows can stall a cluster for 50 s without any DDL ("An applier waits for a
+        // row" in docs/troubleshooting/hangs.md), and these hangs come from locks on tables.
+        let id = (u64::from(cycle.client) * ROWS_OF_A_CLIENT + cycle.dice.up_to(20)).to_string();
         vec![match self.client {
             [only] => Request::Write(only.replace('?', &id)),
             several => Request::Transaction(several.iter().map(|sql| sql.replace('?', &id)).collect()),
