@@ -195,8 +195,20 @@ pub(crate) fn narrowed(sql: &str, (from, to): (usize, usize), condition: &str) -
 impl Chunks {
     /// The statement for one chunk: the rows with `after < key <= last`. Each bound is a list of SQL literals in key order.
     pub fn statement(&self, sql: &str, after: Option<&[String]>, last: &[String]) -> String {
+        self.statement_without(sql, after, last, &[])
+    }
+
+    /// As [`Self::statement`], without the rows that have these primary keys.
+    pub(crate) fn statement_without(
+        &self,
+        sql: &str,
+        after: Option<&[String]>,
+        last: &[String],
+        keys: &[Vec<String>],
+    ) -> String {
         let range = self.range(self.shown.as_deref(), after, last);
-        let condition = self.only_where.iter().fold(range, |range, more| format!("{range} AND {more}"));
+        let others = (!keys.is_empty()).then(|| self.none_of(self.shown.as_deref(), keys));
+        let condition = self.only_where.iter().chain(&others).fold(range, |range, more| format!("{range} AND {more}"));
         // To materialize a subquery, the server would read the whole table for each chunk.
         let hint = if self.reads_itself || !self.own_children.is_empty() || condition.contains(" IN (SELECT ") {
             "SET STATEMENT optimizer_switch = 'materialization=off' FOR "

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::facts::TableName;
-use super::{GuardObject, RetiredCopy, RetiredMethod, ShadowTable, StallModel};
+use super::{GuardObject, ReplayedColumn, RetiredCopy, RetiredMethod, ShadowTable, StallModel};
 use crate::ddl;
 use crate::dml::{Chunks, Routine};
 
@@ -165,9 +165,9 @@ pub struct RowWork {
     /// The statement fires a trigger for each of its rows.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub fires_triggers: bool,
-    /// For a first fill of new columns: the UPDATE that takes it back.
+    /// For a first fill of new columns: how it is taken back.
     #[serde(skip)]
-    pub reset: Option<String>,
+    pub reset: Option<FillReset>,
     /// Where an UPDATE sets several columns or fires triggers: the new columns, each with the condition that no client has written it.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub unwritten: BTreeMap<String, String>,
@@ -214,4 +214,12 @@ impl RowWork {
     pub(crate) fn commits_itself(&self) -> bool {
         self.routine.as_ref().is_some_and(|routine| routine.commits || self.large && self.transaction.is_none())
     }
+}
+
+/// How a first fill of new columns is taken back.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FillReset {
+    /// The UPDATE that gives the columns their initial values.
+    pub sql: String,
+    pub columns: Vec<ReplayedColumn>,
 }

@@ -71,7 +71,7 @@ pub use estimate::stall_model::StallModel;
 pub use estimate::work::{Job, WorkKind};
 pub(crate) use estimate::write_set::{MIN_CHUNK_ROWS, RowBytes, max_unchunked_rows};
 pub(crate) use estimate::{COPY_STALL_SECONDS, roll_seconds};
-pub use execution::{ConversionWindow, Execution, KeyFence, Method, RowWork, TableGuards, Trial};
+pub use execution::{ConversionWindow, Execution, FillReset, KeyFence, Method, RowWork, TableGuards, Trial};
 pub(crate) use gaps::Gap;
 pub use guard_object::GuardObject;
 pub(crate) use method::advice::drop_refused_advice;
@@ -128,6 +128,7 @@ pub use types::{
 pub use watch::WantedWatch;
 pub use watch::late::LateWatch;
 pub(crate) use watch::late_planning::{WITHOUT_FOREIGN_KEY_CHECKS, defer_null_checks, drop_accepted_orphan_checks};
+pub(crate) use watch::new_column::holds_one_of;
 pub(crate) use watch::{
     COPIED_MEANWHILE, KEEP_CLIENT_VALUES, LOCK_RELEASED, RECOMPUTE_VALUES, RecordTable, SourceCheck,
     WRITTEN_KEYS_TABLE, WatchRecord, reject, reject_only_handlers,

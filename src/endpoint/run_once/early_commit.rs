@@ -35,8 +35,6 @@ pub struct Reset {
     pub script: String,
     /// The tool's own statement, without its secrets.
     pub sent: String,
-    /// The query that counts the rows with a value in those columns.
-    pub count_written: Option<String>,
 }
 
 impl EarlyCommit {

@@ -12,13 +12,15 @@ use super::tool_session::ToolSession;
 use crate::endpoint::run_once::{EarlyCommit, Reset, Target};
 use crate::endpoint::{Change, Endpoint, digest};
 use crate::engine::Signals;
+use crate::engine::apply::context::fingerprints::{Fill, Fingerprints, MOST_FINGERPRINTS};
+use crate::engine::apply::context::tool_request::ToolRequest;
 use crate::engine::planner::Request;
 use crate::engine::runtime::reporter::{Listener, report_without_run};
 use crate::event::Event;
 use crate::failure::{ExitCode, Failure};
 use crate::migration::Text;
-use crate::plan::{Plan, PlannedStatement};
-use crate::sql::{quote_name, without_secrets};
+use crate::plan::{FillReset, Plan, PlannedStatement, Replay, ReplayedUpdate};
+use crate::sql::without_secrets;
 use crate::text::thousands;
 
 /// What the run and the dry run say of such a statement.
@@ -30,17 +32,39 @@ pub(super) fn is_chunkable(statement: &PlannedStatement) -> bool {
     statement.rows().is_some_and(|rows| rows.parts.is_some() && rows.whole.is_none())
 }
 
-/// The UPDATE that takes the plan's row change back, if that is a fill of new columns.
-pub(super) fn reset_of(plan: &Plan) -> Option<&str> {
-    plan.statements.last()?.rows()?.reset.as_deref()
+/// How the plan's row change is taken back, if that is a fill of new columns whose values can be told from those of clients.
+pub(super) fn reset_of(plan: &Plan) -> Option<&FillReset> {
+    let statement = plan.statements.last().filter(|it| it.estimate.rows.unwrap_or(0) <= MOST_FINGERPRINTS)?;
+    statement.rows()?.reset.as_ref()
 }
 
-/// The query that counts the rows in which the new columns of a fill no longer hold their defaults.
-fn count_written(plan: &Plan) -> Option<String> {
-    let parts = plan.statements.last()?.rows()?.parts.as_ref()?;
-    let (shown, unwritten) =
-        (quote_name(parts.shown.as_ref().unwrap_or(&parts.table.table)), parts.only_where.as_ref()?);
-    Some(format!("SELECT COUNT(*) FROM {} AS {shown} WHERE NOT ({unwritten})", parts.table.quoted()))
+/// The fill whose fingerprints the reset of the plan's row change needs.
+pub(super) fn fill_to_reset(plan: &Plan, id: &str) -> Option<Fill> {
+    let statement = plan.statements.last()?;
+    let replay = Replay {
+        statement: statement.index,
+        updates: vec![ReplayedUpdate { sql: statement.execute.clone(), parts: statement.rows()?.parts.clone()? }],
+        columns: reset_of(plan)?.columns.clone(),
+        where_null: None,
+        copies: None,
+        draws_defaults: false,
+        records_own_writes: false,
+    };
+    Some(Fill { id: id.to_owned(), replay, earlier: None, dialect: plan.dialect() })
+}
+
+/// What the fill of an early commit has stored. Its reset leaves any other value alone.
+pub(super) struct Stored {
+    fill: Fill,
+    fingerprints: Fingerprints,
+}
+
+impl Stored {
+    pub(super) fn new(fill: Fill, of_chunks: Vec<u64>) -> Self {
+        let fingerprints = Fingerprints::default();
+        fingerprints.add(&fill.id, of_chunks);
+        Self { fill: Fill { earlier: None, ..fill }, fingerprints }
+    }
 }
 
 /// Names the rows of an early commit that the tool has not committed.
@@ -57,11 +81,8 @@ impl Migration<'_> {
         plan: &Plan,
         sink: &mut dyn Listener,
     ) -> EarlyCommit {
-        let reset = reset_of(plan).map(|sql| Reset {
-            script: session.script(sql),
-            sent: without_secrets(&change.sql).into_owned(),
-            count_written: count_written(plan),
-        });
+        let reset = reset_of(plan)
+            .map(|it| Reset { script: session.script(&it.sql), sent: without_secrets(&change.sql).into_owned() });
         // The same statement gets another id each time that it runs.
         let place = self.command.as_ref().map(|it| (it.writer.run(), it.plans.len() + it.failed.len()));
         let early = EarlyCommit {
@@ -108,7 +129,10 @@ impl Migration<'_> {
                 tracing::warn!("The fill of {} could not be rolled back. {}", early.target, failure.message);
                 return false;
             }
-            let text = format!("The tool has not committed its fill of {}, so those columns are reset.", early.target);
+            let text = format!(
+                "The tool has not committed its fill of {}, so those columns are reset. Values of clients stay.",
+                early.target
+            );
             report_without_run(Event::Hint { node: None, text }, sink);
             endpoint.run_once().stranded.retain(|other| other.id != early.id);
             self.sources.take_back(&early.digest);
@@ -125,16 +149,19 @@ impl Migration<'_> {
         sink: &mut dyn Listener,
         signals: &mut Signals,
     ) -> Result<(), Failure> {
-        if let Some(query) = &reset.count_written
-            && Some(self.sources.count(query).await?) > early.rows
-        {
+        let Some(Stored { fill, fingerprints }) = self.stored.remove(&early.id) else {
+            return Err(Failure::refused("Its values cannot be told from those of clients."));
+        };
+        // The reset skips whole rows, so beside a client's value it would leave the fill's value in another column.
+        if fill.replay.columns.len() > 1 && !self.sources.is_untouched(&fill, &fingerprints).await {
             return Err(Failure::refused("Clients have stored values in its columns, which a reset would erase."));
         }
         let database = Some(early.target.database.clone()).filter(|name| !name.is_empty());
         let accepted = self.terms.for_all().map(ToOwned::to_owned).collect();
         let request =
             Request { accepted, ..Request::new(vec![Text::new("statement", reset.script.clone())], database) };
-        self.roll_back(request, Some(reset.sent.clone()), endpoint, sink, signals).await
+        let of_tool = ToolRequest { fill: Some(fill), fingerprints, was_too_large: true, ..ToolRequest::default() };
+        self.roll_back((request, of_tool), Some(reset.sent.clone()), endpoint, sink, signals).await
     }
 
     async fn record_early_commit(&mut self, early: EarlyCommit) {
@@ -154,6 +181,7 @@ impl Migration<'_> {
         }
         let settled = Vec::from_iter(early_commits.iter().map(|early| early.id.clone()));
         self.unsettled.retain(|early| !settled.contains(&early.id));
+        self.stored.retain(|id, _| !settled.contains(id));
         if let Some(command) = &mut self.command {
             command.changes_memory |= early_commits.iter().any(|early| early.is_inherited);
         }
@@ -177,6 +205,7 @@ impl Migration<'_> {
 
     /// The failure for the early commits that are unsettled when the tool has ended.
     pub(super) fn take_stranded(&mut self) -> Option<Failure> {
+        self.stored.clear();
         let rows = Vec::from_iter(self.unsettled.drain(..).map(|early| describe_stranded(&early)));
         let why = "They were committed in chunks, and the tool has not committed its transaction.";
         let then = "If the tool sends the same statement again, it is skipped. Another change of these rows needs your answer.";

@@ -153,6 +153,8 @@ pub struct Migration<'a> {
     warned: BTreeSet<String>,
     /// The early commits whose transactions the tool has not committed, so far.
     unsettled: Vec<EarlyCommit>,
+    /// By the id of each of those that can be reset.
+    stored: BTreeMap<String, early_commit::Stored>,
     /// How many stalls were announced, under this lease and those before it.
     stalls_announced: usize,
     sources: Sources<'a>,
@@ -284,6 +286,7 @@ impl<'a> Migration<'a> {
             halted,
             warned: BTreeSet::new(),
             unsettled: Vec::new(),
+            stored: BTreeMap::new(),
             stalls_announced: 0,
             sources: Sources::new(connector, false),
             has_stored_fingerprints: terms_forget,

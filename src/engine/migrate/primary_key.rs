@@ -84,13 +84,13 @@ impl Migration<'_> {
             accepted: dropped.accepted.clone(),
             ..Request::new(vec![Text::new("statement", sql)], database)
         };
-        self.roll_back(request, dropped.sent.clone(), endpoint, sink, signals).await
+        self.roll_back((request, ToolRequest::default()), dropped.sent.clone(), endpoint, sink, signals).await
     }
 
     /// Runs the inverse of a statement that the tool has `sent`. The journal then counts that as not run.
     pub(super) async fn roll_back(
         &mut self,
-        request: Request,
+        (request, of_tool): (Request, ToolRequest),
         sent: Option<String>,
         endpoint: &Endpoint,
         sink: &mut dyn Listener,
@@ -103,7 +103,7 @@ impl Migration<'_> {
         }
         planner::failure(&planned.findings).map_or(Ok(()), Err)?;
         let plan = Plan { sent, rolls_back: true, ..planned.plan };
-        let ending = self.apply(plan, endpoint, ToolRequest::default(), sink, signals).await?;
+        let ending = self.apply(plan, endpoint, of_tool, sink, signals).await?;
         if ending.outcome == Outcome::Done { Ok(()) } else { Err(Failure::new(ending.outcome.code(), ending.text)) }
     }
 }

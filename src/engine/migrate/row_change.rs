@@ -2,7 +2,7 @@
 
 use super::Migration;
 use super::change::read_session_and_commit;
-use super::early_commit::{is_chunkable, reset_of};
+use super::early_commit::{Stored, fill_to_reset, is_chunkable, reset_of};
 use super::question::{Question, statement_id};
 use super::refusal::{ClientError, unanswered_error};
 use super::stall::size_of;
@@ -127,16 +127,25 @@ impl Migration<'_> {
             true => Some(self.begin_early_commit((change, &session), &planned.plan, sink).await),
             false => None,
         };
+        let (of_source, to_reset) =
+            (self.sources.fill_of(&digest), early.as_ref().and_then(|early| fill_to_reset(&planned.plan, &early.id)));
+        let (has_source, can_be_reset) = (of_source.is_some(), to_reset.is_some());
+        let fill = of_source.or(to_reset);
         let request = ToolRequest {
             values: Some(values.script),
-            was_too_large: change.was_too_large,
-            fill: self.sources.fill_of(&digest),
+            // Only chunks take fingerprints before a client can write over the fill's values.
+            was_too_large: change.was_too_large || can_be_reset,
+            fill: fill.clone(),
             fingerprints: self.sources.fingerprints.clone(),
             ..ToolRequest::default()
         };
         let (left, filled) = (request.rows_left.clone(), request.filled.clone());
         let ran = self.run(planned.plan, change, endpoint, request, sink, signals).await;
-        self.sources.note_chunks(&digest, filled.take());
+        let filled = filled.take();
+        if can_be_reset && let (Some(early), Some(fill), Some(filled)) = (&early, fill, &filled) {
+            self.stored.insert(early.id.clone(), Stored::new(fill, filled.clone()));
+        }
+        self.sources.note_chunks(&digest, filled.filter(|_| has_source));
         let left = left.take().filter(|_| ran.as_ref().is_ok_and(|reply| reply.error.is_none()));
         let early = match early {
             Some(early) => self.finish_early_commit(early, left.as_ref().map(|left| left.changed)).await,

@@ -16,6 +16,7 @@ use crate::ddl::KEPT_PREFIX;
 use crate::ddl::ast::{Kind, Statement};
 use crate::ddl::model::{Applied, Catalog, Column, Lookup, Table};
 use crate::dml::{Change, Chunks, KeyKind, Selection, UpdateShape, Verb, deletes_only_listed, updated_columns};
+use crate::plan::FillReset;
 use crate::plan::facts::TableName;
 use crate::plan::shadow_table::parent_of;
 use crate::plan::watch::moved_columns::ColumnMove;
@@ -82,8 +83,7 @@ pub(crate) struct Protection {
     /// Why its chunks need no fence.
     pub(crate) shape: Option<OnlineShape>,
     pub(crate) trial: Trial,
-    /// The UPDATE that takes it back.
-    pub(crate) reset: Option<String>,
+    pub(crate) reset: Option<FillReset>,
     pub(crate) runs_trigger: bool,
 }
 

@@ -16,11 +16,11 @@ use super::cascading_parents::{Held, cascading_writes};
 use super::history::{OnlineShape, RowHistory};
 use crate::ddl::model::{Column, Table};
 use crate::dml::{Chunks, Verb, depends_on_set_columns, is_idempotent};
-use crate::plan::Analysis;
 use crate::plan::facts::TableName;
 use crate::plan::watch::replay::{ColumnName, RowChange, changed_condition};
 use crate::plan::watch::source_check::plan_checked_replay;
 use crate::plan::watch::wanted::{Purpose, WantedWatch, Writes};
+use crate::plan::{Analysis, FillReset};
 use crate::sql::quote_name;
 use crate::usage::lower;
 
@@ -211,8 +211,8 @@ impl RowHistory {
         })
     }
 
-    /// The UPDATE that takes a first fill of new columns back.
-    pub(super) fn reset_of(&self, change: &RowChange, name: &TableName, table: &Table) -> Option<String> {
+    /// How a first fill of new columns is taken back. A client's value must be told from their defaults.
+    pub(super) fn reset_of(&self, change: &RowChange, name: &TableName, table: &Table) -> Option<FillReset> {
         let is_first = self.unfilled.columns_of(change).count() == change.sets.len();
         if !(is_first && self.fills_new_columns(change)) || change.footprint.runs_trigger {
             return None;
@@ -222,7 +222,9 @@ impl RowHistory {
         let kept = |column: &Column| column.on_update_now.then(|| format!("{0} = {0}", quote_name(&column.name)));
         let assignments = values.iter().map(|(column, value)| format!("{column} = {value}"));
         let assignments = Vec::from_iter(assignments.chain(table.columns.iter().filter_map(kept)));
-        Some(format!("UPDATE {} SET {}", name.quoted(), assignments.join(", ")))
+        let sql = format!("UPDATE {} SET {}", name.quoted(), assignments.join(", "));
+        let columns = Vec::from_iter(change.written_columns().filter_map(|it| Some(self.added.get(&it)?.replayed())));
+        columns.iter().all(|column| !column.defaults.is_empty()).then_some(FillReset { sql, columns })
     }
 }
 

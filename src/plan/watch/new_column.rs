@@ -81,7 +81,7 @@ impl NewColumn {
         let mut values = vec![first];
         values.extend(self.later.iter().filter_map(portable_default));
         values.dedup();
-        Some(self.is_one_of(&name, &values))
+        Some(holds_one_of(&self.first, &name, &values))
     }
 
     /// A trigger condition: the write has left the column at a default. It may miss one, and never matches another value.
@@ -91,29 +91,7 @@ impl NewColumn {
             values.push(format!("NOW({})", self.first.data_type.decimals.unwrap_or(0)));
         }
         values.dedup();
-        self.is_one_of(&format!("NEW.{}", quote_name(&self.first.name)), &values)
-    }
-
-    /// The condition that the column, written as `name`, holds one of these values. Its own collation would take 'None' for 'none'.
-    fn is_one_of(&self, name: &str, values: &[String]) -> String {
-        let collation = match &self.first.data_type.base {
-            BaseType::Enum | BaseType::Set => None,
-            BaseType::Char => Some("utf8mb4_bin"),
-            base => base.has_charset().then_some("utf8mb4_nopad_bin"),
-        };
-        let equals = |value: &String| match collation.filter(|_| value != "NULL") {
-            // Under EMPTY_STRING_IS_NULL, '' is NULL.
-            Some(_) if value == "''" => format!("(LENGTH({name}) <=> 0 OR {name} IS NULL AND '' IS NULL)"),
-            Some(collation) if value.starts_with('\'') => {
-                format!("CONVERT({name} USING utf8mb4) COLLATE {collation} <=> {value}")
-            }
-            _ => format!("{name} <=> {value}"),
-        };
-        match values {
-            [] => "FALSE".to_owned(),
-            [only] => equals(only),
-            _ => format!("({})", Vec::from_iter(values.iter().map(equals)).join(" OR ")),
-        }
+        holds_one_of(&self.first, &format!("NEW.{}", quote_name(&self.first.name)), &values)
     }
 
     /// What a run needs to know of the column.
@@ -123,6 +101,28 @@ impl NewColumn {
             None => Vec::new(),
         };
         ReplayedColumn { name: self.first.name.clone(), defaults }
+    }
+}
+
+/// The condition that a column, written as `name`, holds one of these values. Its own collation would take 'None' for 'none'.
+pub(crate) fn holds_one_of(column: &Column, name: &str, values: &[String]) -> String {
+    let collation = match &column.data_type.base {
+        BaseType::Enum | BaseType::Set => None,
+        BaseType::Char => Some("utf8mb4_bin"),
+        base => base.has_charset().then_some("utf8mb4_nopad_bin"),
+    };
+    let equals = |value: &String| match collation.filter(|_| value != "NULL") {
+        // Under EMPTY_STRING_IS_NULL, '' is NULL.
+        Some(_) if value == "''" => format!("(LENGTH({name}) <=> 0 OR {name} IS NULL AND '' IS NULL)"),
+        Some(collation) if value.starts_with('\'') || value.starts_with("DEFAULT(") => {
+            format!("CONVERT({name} USING utf8mb4) COLLATE {collation} <=> {value}")
+        }
+        _ => format!("{name} <=> {value}"),
+    };
+    match values {
+        [] => "FALSE".to_owned(),
+        [only] => equals(only),
+        _ => format!("({})", Vec::from_iter(values.iter().map(equals)).join(" OR ")),
     }
 }
 

@@ -239,11 +239,26 @@ async fn a_rollback_erases_no_value_of_a_client() -> Result<(), Error> {
         deploy.session(&["SET AUTOCOMMIT = 0", "ALTER TABLE t ADD at TIMESTAMP NULL ON UPDATE NOW(), ADD n INT"]).await;
     send(&mut tool, &["UPDATE t SET n = id WHERE id % 20 = 0", "ROLLBACK"]).await;
     assert_eq!(value(&sandbox, "SELECT COUNT(at) + COUNT(n) FROM tx_spared.t").await?, "0");
-    send(&mut tool, &["ALTER TABLE t DROP at, ADD s VARCHAR(9) DEFAULT 'none'"]).await;
+    send(&mut tool, &["ALTER TABLE t DROP at, ADD s VARCHAR(9) DEFAULT 'none', ADD m INT"]).await;
     sandbox.nodes()[0].connect().await?.query_drop("UPDATE tx_spared.t SET s = 'None' WHERE id = 1").await.unwrap();
-    send(&mut tool, &["UPDATE t SET s = id", "ROLLBACK"]).await;
+    let mut client = sandbox.nodes()[1].connect().await?;
+    // The first fill can be replayed, and the second cannot.
+    for (column, fill, id) in [("s", "id", 2), ("m", "UNIX_TIMESTAMP() - id", 3)] {
+        send(&mut tool, &[&format!("UPDATE t SET {column} = {fill}")]).await;
+        all_caught_up(&sandbox).await;
+        client.query_drop(format!("UPDATE tx_spared.t SET {column} = 7 WHERE id = {id}")).await.unwrap();
+        all_caught_up(&sandbox).await;
+        send(&mut tool, &["ROLLBACK"]).await;
+    }
+    let kept = "SELECT GROUP_CONCAT(CONCAT_WS(':', id, s, m) ORDER BY id) FROM tx_spared.t WHERE BINARY s <> 'none' OR m IS NOT NULL";
+    assert_eq!(value(&sandbox, kept).await?, "1:None,2:7,3:none:7");
+
+    send(&mut tool, &["ALTER TABLE t ADD a INT, ADD b INT", "UPDATE t SET a = id, b = id"]).await;
+    all_caught_up(&sandbox).await;
+    client.query_drop("UPDATE tx_spared.t SET a = 7 WHERE id = 1").await.unwrap();
+    send(&mut tool, &["ROLLBACK"]).await;
     assert_says(&deploy.exit(0).expect_code(7), &["which a reset would erase"]);
-    assert_eq!(value(&sandbox, "SELECT s FROM tx_spared.t WHERE id = 1").await?, "None");
+    assert_eq!(value(&sandbox, "SELECT a FROM tx_spared.t WHERE id = 1").await?, "7");
     Ok(())
 }
 

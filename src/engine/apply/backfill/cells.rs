@@ -7,7 +7,7 @@ use crate::cluster::{ClusterError, Session};
 use crate::ddl::model::{BaseType, Column, ColumnDefault, Table, Visibility, same_name};
 use crate::dml::{Chunks, Verb, updated_columns};
 use crate::engine::apply::step::row_digest::{row_digest, row_text};
-use crate::plan::Replay;
+use crate::plan::{Replay, holds_one_of};
 use crate::sql::{Dialect, quote_name, tokens};
 
 /// How many characters of a value a message shows.
@@ -89,8 +89,7 @@ impl<'a> Cells<'a> {
             _ => None,
         };
         let planned = self.replay.columns.iter().filter(|it| same_name(&it.name, &column.name));
-        let values = planned.flat_map(|it| &it.defaults).chain(&present);
-        values.fold("FALSE".to_owned(), |any, value| format!("{any} OR {name} <=> {value}"))
+        holds_one_of(column, &name, &Vec::from_iter(planned.flat_map(|it| it.defaults.clone()).chain(present)))
     }
 
     /// The condition that somebody has stored a value in a new column. `None` if no initial value is known.

@@ -86,6 +86,9 @@ pub(super) async fn run_in(
         Some(fill) => Box::pin(Recorder::open(cx.nodes.writer_observer().await?, fill, &known)).await?,
         None => None,
     };
+    if cx.plan.rolls_back && recorder.is_none() {
+        return Err(blind_reset_error());
+    }
     let (row_count, fingerprints) = (open.row_count, Vec::new());
     let mut divided = Divided {
         statement,
@@ -126,6 +129,13 @@ pub(super) async fn run_in(
         cx.request.filled.set(divided.fingerprints);
     }
     Ok(Count { chunks: divided.walk.passed, ..count })
+}
+
+/// Only the chunks of the `migrate` that has run a fill know which values are its own.
+pub(super) fn blind_reset_error() -> ClusterError {
+    let text = "The reset of a fill would now erase the values of clients too. End this run with `schema abort`, and empty the \
+                columns yourself.";
+    ClusterError::Unsupported(text.to_owned())
 }
 
 /// Writes the first progress mark with the table's current last key; later rows are not backfilled. `None` if the table is empty.
@@ -221,7 +231,7 @@ impl Divided<'_> {
             open.session.query("SET SESSION last_insert_id = @galera_schema_id").await?;
         }
         let from = self.walk.last_done_key();
-        let fingerprints = match &self.recorder {
+        let fingerprints = match self.recorder.as_ref().filter(|_| !cx.plan.rolls_back) {
             Some(it) => it.fingerprints(&mut open.session, &it.range(from, &end), &clients_rows).await?,
             None => Vec::new(),
         };
@@ -275,7 +285,8 @@ impl Divided<'_> {
             Some(it) => it.clients_rows(&mut open.session, &it.range(from, end)).await?,
             None => BTreeSet::new(),
         };
-        let sql = parts.statement(&statement.execute, from, end);
+        let spared = Vec::from_iter(clients_rows.iter().filter(|_| plan.rolls_back).cloned());
+        let sql = parts.statement_without(&statement.execute, from, end, &spared);
         open.row_count = self.row_count;
         let extent = Extent::Chunk { after: from, last: end, is_locked: locked.is_some() };
         let filled = fill_partly_written_rows(plan, open, statement, extent).await?;

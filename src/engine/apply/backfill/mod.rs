@@ -193,6 +193,7 @@ async fn run_as_planned(cx: &mut Context<'_>, statements: &[&PlannedStatement]) 
                 }
                 Err(error) => Err(error),
             },
+            _ if cx.plan.rolls_back => Err(chunks::blind_reset_error()),
             _ => match transaction(cx, &mut open, &marks, statements, mark, attempt).await {
                 Ok(Ok(count)) => Ok(count),
                 Err(error) if attempts.retries.allow(&error) => {

@@ -9,6 +9,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use crate::plan::Replay;
 use crate::sql::Dialect;
 
+/// The most rows of a fill that gets fingerprints. Each takes sixteen bytes of memory.
+pub(crate) const MOST_FINGERPRINTS: u64 = 20_000_000;
+
 /// A statement of a tool that fills new columns or a new table, and can be replayed.
 #[derive(Clone, Debug)]
 pub(crate) struct Fill {

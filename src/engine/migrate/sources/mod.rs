@@ -380,9 +380,9 @@ impl<'a> Sources<'a> {
         }
     }
 
-    /// The number that a query gives, with all that clients have committed.
-    pub(super) async fn count(&self, query: &str) -> Result<u64, ClusterError> {
-        self.probe.count(query).await
+    /// Whether the columns of a fill are known to hold no value of a client.
+    pub(super) async fn is_untouched(&self, fill: &Fill, stored: &Fingerprints) -> bool {
+        self.probe.clients_rows(fill, stored).await.is_some_and(|rows| rows.is_empty())
     }
 
     async fn check_targets_and_keys(&mut self, care: &mut Care) -> Result<(), ClusterError> {

@@ -8,7 +8,7 @@ use crate::cluster::facts::{Tables, tables};
 use crate::cluster::{ClusterError, Connector, Session, programs};
 use crate::engine::apply::backfill::ranges::Key;
 use crate::engine::apply::backfill::recorder::Recorder;
-use crate::engine::apply::context::fingerprints::{Fill, Fingerprints};
+use crate::engine::apply::context::fingerprints::{Fill, Fingerprints, MOST_FINGERPRINTS};
 use crate::engine::apply::step::value_proof::PROVE_WITHIN;
 use crate::engine::apply::watch::checksums;
 use crate::engine::shadow_table::own_triggers::database_collation;
@@ -23,8 +23,6 @@ use crate::usage::Program;
 
 /// The most rows of a table that gets checksums. The tool waits for that scan, even if it only reads one row.
 const MOST_COMPARED_ROWS: u64 = 1_000_000;
-/// The most rows of a fill that gets fingerprints. Each takes sixteen bytes of memory.
-const MOST_FINGERPRINTS: u64 = 20_000_000;
 const SEE_ALL_COMMITS: &str = "SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1";
 
 pub(super) struct Probe<'a> {
