@@ -204,7 +204,7 @@ impl RowHistory {
         self.changes.push(new);
         if let Some((parts, table)) = parts.zip(table) {
             let (shape, watches) = self.online_shape(analysis, parts, table);
-            let key = self.watch_for_natural_key(analysis.index, parts);
+            let key = self.watch_for_moving_key(analysis.index, parts);
             let walks_unwatched = matches!(shape, Some(OnlineShape::NewColumns | OnlineShape::Idempotent));
             protection.watches.extend(watches.into_iter().chain(key.filter(|_| walks_unwatched)));
             protection.shape = shape;
@@ -374,11 +374,14 @@ impl RowHistory {
         Some(WantedWatch { table, from, until: change.statement, purpose, fenced, replay: None })
     }
 
-    /// The watch for a natural primary key. A row whose key a client changes would be passed by the chunks, or met twice.
-    fn watch_for_natural_key(&self, index: usize, parts: &Chunks) -> Option<WantedWatch> {
+    /// A row whose primary key a client changes would be passed by the chunks, or met twice. That is fenced for a natural key, which
+    /// clients do change, and for the last row change if it is an UPDATE whose trigger would have its effect twice.
+    fn watch_for_moving_key(&self, index: usize, parts: &Chunks) -> Option<WantedWatch> {
         let is_surrogate = matches!(parts.key.as_slice(), [only] if only.kind == KeyKind::Number);
+        let fires_twice =
+            self.changes.last().is_some_and(|it| it.verb == Some(Verb::Update) && it.footprint.runs_trigger);
         let update = Some(changed_condition(parts.key.iter().map(|column| &column.name)));
-        (!is_surrogate && self.may_clients_write(&lower(&parts.table), None)).then(|| WantedWatch {
+        ((!is_surrogate || fires_twice) && self.may_clients_write(&lower(&parts.table), None)).then(|| WantedWatch {
             table: parts.table.clone(),
             from: index,
             until: index,

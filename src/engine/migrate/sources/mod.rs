@@ -229,7 +229,9 @@ impl<'a> Sources<'a> {
         let readers = loop {
             let mut tables = std::mem::take(&mut care.concerns.tables);
             self.learn(&tables).await?;
-            let around = self.ledger.steps_around(&tables);
+            let mut around = self.ledger.steps_around(&tables);
+            // An attempt that was refused or rolled back has left nothing on which the same statement could build.
+            around.0.retain(|step| step.sent.is_done || step.sent.digest != care.sent.digest);
             care.concerns = self.ledger.past(&around, &self.collations, &self.programs, dialect).concerns(&care.sent);
             care.concerns.tables.retain(|table| !is_left_alone(table));
             let is_complete =

@@ -23,6 +23,8 @@ const CLAIMED_PAGES: u64 = 10_000;
 const WRITTEN_PAST_FENCE: &str = "schema resume --accept copied-meanwhile";
 /// What a second start of `migrate` asks if the first one has ended during a statement of the tool's own. Only a person can answer.
 const COMMIT_UNKNOWN: &str = "it is unknown whether it was committed";
+/// Why `migrate` asks about a source although nobody may have written it.
+const TOO_LARGE_TO_CHECK: &str = "That cannot be checked, because its table has over";
 /// Errors that `docs/troubleshooting/errors.md` gives clients beside any migration, with words of their message.
 const STATED_ERRORS: [(u16, &str); 2] = [(1020, "Record has changed"), (1064, "has an error in its body")];
 
@@ -90,9 +92,13 @@ async fn plans(node: &Node, ids: &str) -> Result<String, Trouble> {
 /// Why the plain server does not take the tables, a round of the client, or the migration.
 async fn rejection(servers: &Servers, case: &Case) -> Result<Option<String>, Trouble> {
     let round = case.client.iter().map(|line| format!("{};\n", Ledger::counted(line).replace("{n}", "1")));
+    // A client that clears a new column has nothing to write before the migration.
+    let mut parts = [&case.tables, &round.collect(), &case.migration];
+    if case.get("may ask") == Some("keep-client-values") {
+        parts.swap(1, 2);
+    }
     load(servers.plain(), "").await?;
-    let ran =
-        mariadb(servers.plain(), &format!("{}{}{}", case.tables, round.collect::<String>(), case.migration)).await?;
+    let ran = mariadb(servers.plain(), &parts.map(String::as_str).concat()).await?;
     Ok((ran.code != 0).then(|| last_line(&ran.stderr).to_owned()))
 }
 
@@ -137,6 +143,8 @@ impl Hearing<'_> {
             End::Declined { .. } if self.story.last().says("[copied-meanwhile]") => {
                 self.compare_source(&after[0]).await?
             }
+            // Such a client has itself written back what it had read in the new column, which the twins do not repeat.
+            End::Declined { .. } if self.case.get("client saves").is_some() => self.compare_source(&after[0]).await?,
             End::Declined { ran, .. } => self.compare(&after[0], ran).await?,
             End::Aborted => self.compare_source(&after[0]).await?,
             End::Undone => Vec::new(),
@@ -151,6 +159,7 @@ impl Hearing<'_> {
             End::Aborted if self.story.says(WRITTEN_PAST_FENCE) => Outcome::Aborted,
             End::Aborted => Outcome::Stranded,
             End::Declined { .. } if self.story.last().has_found_clients() => Outcome::Asked,
+            End::Declined { .. } if self.story.last().says(TOO_LARGE_TO_CHECK) => Outcome::Asked,
             End::Declined { .. } if self.story.last().has_found_writes() => match self.story.ledger.writes.is_empty() {
                 true => Outcome::Stopped,
                 false => Outcome::Asked,
