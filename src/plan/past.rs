@@ -133,7 +133,7 @@ impl Past<'_> {
         let Some(analysis) = analyses.last() else { return Concerns::default() };
 
         let (index, after) = (analysis.index, history.columns(catalog));
-        let replays = if next.kind == SentKind::Schema { self.replays(analysis) } else { Vec::new() };
+        let replays = if next.kind == SentKind::Schema { self.replays(analysis, history) } else { Vec::new() };
         let change = |old: &SourceColumn| {
             let new = after.iter().find(|new| new.id == old.id);
             let is_emptied = history.exposed.iter().any(|(removed, _)| removed.for_good && old.is_in(removed));
@@ -207,14 +207,14 @@ impl Past<'_> {
     }
 
     fn fill(&self, history: &RowHistory, next: &Sent) -> Option<(String, Replay)> {
-        let replay = history.replay_of_last().filter(|_| next.kind == SentKind::Rows)?;
+        let replay = history.replay_of_last(self.dialect).filter(|_| next.kind == SentKind::Rows)?;
         let first = self.statements.get(replay.statement - 1).copied().unwrap_or(next);
-        replay.why_not_recomputable(self.dialect).is_none().then(|| (first.digest.clone(), replay))
+        Some((first.digest.clone(), replay))
     }
 
     /// Of the watches that `apply` would end at a statement, those whose replay needs no record of the writes so far: it is
     /// computed again, or finds its rows by their NULL.
-    fn replays(&self, analysis: &Analysis) -> Vec<LateWatch> {
+    fn replays(&self, analysis: &Analysis, history: &RowHistory) -> Vec<LateWatch> {
         let late = |wanted: &WantedWatch| {
             let replayed = wanted.replay.as_ref().filter(|_| wanted.until == analysis.index)?;
             let finds_its_rows = match wanted.purpose {
@@ -227,8 +227,9 @@ impl Past<'_> {
             let first = sent(&replayed.replay.statement).filter(|_| finds_its_rows)?;
             let Sent { digest: id, database, settings, .. } = first.clone();
             let shares_settings = replayed.statements.iter().filter_map(sent).all(|it| it.settings == settings);
-            shares_settings
-                .then(|| LateWatch::of_fill(wanted.clone(), EarlierFill { id, database, settings }, analysis))
+            let fires_triggers = replayed.statements.iter().any(|number| history.fires_triggers(*number));
+            let fill = EarlierFill { id, database, settings, fires_triggers };
+            shares_settings.then(|| LateWatch::of_fill(wanted.clone(), fill, analysis))
         };
         let mut replays = Vec::<LateWatch>::new();
         for watch in analysis.backfill.watches.iter().filter_map(late) {

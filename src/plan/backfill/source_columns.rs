@@ -9,8 +9,9 @@ use crate::ddl::model::{Catalog, Column, Table};
 use crate::dml::Verb;
 use crate::plan::Replay;
 use crate::plan::facts::TableName;
-use crate::plan::watch::replay::RowChange;
+use crate::plan::watch::replay::{RowChange, plan_linked_replay};
 use crate::plan::watch::source_check::plan_checked_replay;
+use crate::sql::Dialect;
 use crate::usage::lower;
 
 /// A column that a statement can read.
@@ -106,10 +107,19 @@ impl RowHistory {
         known.map(|(table, column)| (self.as_written(table), column)).collect()
     }
 
-    /// How the last row change, with those that it is linked to, could be replayed now.
-    pub(in crate::plan) fn replay_of_last(&self) -> Option<Replay> {
-        let chain = plan_checked_replay(&self.changes, &self.added, self.changes.len().checked_sub(1)?);
-        Some(chain.catch_up?.replay)
+    /// How the last row change, with those that it is linked to, could be replayed later: before its source goes, or before NOT NULL.
+    /// A replay that fires triggers serves only the second, and must then know the rows that have had their turn.
+    pub(in crate::plan) fn replay_of_last(&self, dialect: Dialect) -> Option<Replay> {
+        let at = self.changes.len().checked_sub(1)?;
+        if self.changes[at].footprint.runs_trigger {
+            return Some(plan_linked_replay(&self.changes, &self.added, at).1?.replay);
+        }
+        let replay = plan_checked_replay(&self.changes, &self.added, at).catch_up?.replay;
+        replay.why_not_recomputable(dialect).is_none().then_some(replay)
+    }
+
+    pub(in crate::plan) fn fires_triggers(&self, statement: usize) -> bool {
+        self.changes.iter().any(|change| change.statement == statement && change.footprint.runs_trigger)
     }
 
     /// Notes that the last row change has run by itself, so that no DELETE can share its chunks.

@@ -63,6 +63,9 @@ pub struct EarlierFill {
     /// The default database, and the SETs that give a session the settings of the tool's.
     pub database: Option<String>,
     pub settings: Vec<String>,
+    /// It fires triggers, whose effects a row would get twice if a client has cleared its value.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub fires_triggers: bool,
 }
 
 /// The source of a backfill that a fence keeps unchanged. Its rows are compared with what they were when the fence went up.

@@ -14,6 +14,7 @@ pub fn tests() -> Vec<Test> {
         test!(Full, a_fill_is_replayed_across_a_second_start),
         test!(Full, a_clients_value_needs_an_answer),
         test!(Full, nulls_are_filled_before_not_null),
+        test!(Full, a_trigger_fires_once_for_each_filled_null),
         test!(Quick, a_source_that_cannot_be_replayed_goes_only_if_it_is_unchanged),
         test!(Full, a_second_read_forgets_no_write),
         test!(Full, a_loop_does_not_run_twice_after_a_question),
@@ -125,6 +126,26 @@ async fn nulls_are_filled_before_not_null() -> Result<(), Error> {
     send(&mut tool, &[DROP]).await;
     deploy.exit(0).expect_code(0);
     assert_eq!(cents(&sandbox, "src_nulls.t").await, "1:700,2:200,99:900,100:100");
+    Ok(())
+}
+
+async fn a_trigger_fires_once_for_each_filled_null() -> Result<(), Error> {
+    const COUNTS: &str = "CREATE TRIGGER counts BEFORE UPDATE ON t FOR EACH ROW SET NEW.n = OLD.n + 1";
+    let sandbox = shared().await;
+    for (write, error, counted) in [
+        ("INSERT INTO t (id, total, n) VALUES (4, 4, 0)", None, "1,1,1,1"),
+        ("UPDATE t SET cents = NULL WHERE id = 2", Some(NEEDS_ANSWER), "1,2,1"),
+    ] {
+        anew(&sandbox, "src_counted").await?;
+        application(&sandbox, "src_counted", COUNTS).await?;
+        let deploy = Deploy::start(&sandbox, "src_counted", &YES);
+        let mut tool = deploy.session(&[&FILL[..], &["COMMIT"]].concat()).await;
+        application(&sandbox, "src_counted", write).await?;
+        assert_eq!(error_code(tool.query_drop("ALTER TABLE t MODIFY cents INT NOT NULL").await), error, "{write}");
+        let code = i32::from(error.is_some());
+        deploy.exit(code).expect_code(code);
+        assert_eq!(value(&sandbox, "SELECT GROUP_CONCAT(n ORDER BY id) FROM src_counted.t").await?, counted);
+    }
     Ok(())
 }
 

@@ -102,8 +102,8 @@ impl Replayer<'_> {
         let is_null = self.replay.where_null.as_ref().map(|column| format!(" AND {} IS NULL", quote_name(column)));
         let lock = format!("WHERE {}{} FOR UPDATE", self.source.one_of(None, &written), is_null.unwrap_or_default());
         let there = keys(&mut self.open.session, self.source, &lock).await?;
-        // A replay that fills one column where it is NULL overwrites nothing.
-        if self.replay.where_null.is_some() && self.replay.columns.len() < 2 {
+        // A replay that fills one column where it is NULL overwrites nothing. But a trigger must not meet a row twice.
+        if self.replay.where_null.is_some() && self.replay.columns.len() < 2 && !self.fires_triggers {
             self.run_backfill(&written, &there).await?;
             return commit(fence, &mut self.open.session).await.map(|()| Attempt::Committed);
         }

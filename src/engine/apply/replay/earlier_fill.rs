@@ -28,7 +28,7 @@ impl Replayer<'_> {
     ///
     /// Before an earlier fill's column becomes NOT NULL, it records the rows that are NULL there.
     pub(crate) async fn record_earlier_values(&mut self) -> Result<(), ClusterError> {
-        let Self { open, replay, records, cells, fingerprints, .. } = self;
+        let Self { open, replay, records, cells, fingerprints, fires_triggers, .. } = self;
         let target = replay.copies.as_deref().unwrap_or(self.source);
         let has_value = cells.has_value_condition();
         let is_null = replay.where_null.as_ref().map(|column| format!("{} IS NULL", quote_name(column)));
@@ -38,9 +38,14 @@ impl Replayer<'_> {
                 let unfilled = keys(session, target, &format!("WHERE {range}")).await?;
                 records.add(session, WatchRecord::Written, &unfilled).await?;
             }
-            if let (Some(of_fill), Some(has_value), None) = (&*fingerprints, &has_value, &is_null) {
+            let is_empty = match &is_null {
+                // A NULL cannot stay, so a value that was cleared counts as cleared before the fill. But no trigger may fire twice.
+                Some(is_null) => fires_triggers.then(|| is_null.clone()),
+                None => has_value.as_ref().map(|has_value| format!("NOT ({has_value})")),
+            };
+            if let (Some(of_fill), Some(is_empty)) = (&*fingerprints, is_empty) {
                 let (fill, known) = of_fill;
-                let unfilled = cells.fingerprints(session, &format!("{range} AND NOT ({has_value})")).await?;
+                let unfilled = cells.fingerprints(session, &format!("{range} AND {is_empty}")).await?;
                 let changed = unfilled.into_iter().filter(|(_, fingerprint)| !known.has(fill, *fingerprint));
                 record_cleared(session, records, of_fill, changed.map(|(key, _)| key).collect()).await?;
             }

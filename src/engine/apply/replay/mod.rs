@@ -69,6 +69,8 @@ pub(crate) struct Replayer<'a> {
     judge: Judge,
     /// Only for a fill that ran before the watch's plan.
     fingerprints: Option<OfFill<'a>>,
+    /// The backfill fires triggers, which a row whose value a client has cleared would meet twice.
+    fires_triggers: bool,
     batch_size: usize,
     throttle: Throttle,
     findings: Findings,
@@ -103,6 +105,10 @@ impl<'a> Replayer<'a> {
         open.session.query_all(SETUP).await?;
         // The server looks the keys up only if they are few of the table's. A scan would wait for every client's row.
         let batch_size = (estimated_rows(&mut open.session, source).await? as usize / 10).clamp(1, BATCH);
+        let fires_triggers = match watch.earlier_fill() {
+            Some(fill) => fill.fires_triggers,
+            None => plan.statement(replay.statement).and_then(|it| it.rows()).is_some_and(|rows| rows.fires_triggers),
+        };
         Ok(Self {
             open,
             replay,
@@ -111,6 +117,7 @@ impl<'a> Replayer<'a> {
             copy: ScratchCopy::of(&target_table, replay, target, plan.dialect()),
             judge,
             fingerprints,
+            fires_triggers,
             cells,
             batch_size,
             throttle: Throttle::new(),

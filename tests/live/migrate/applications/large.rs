@@ -2,6 +2,7 @@
 //! `--accept`, as a dry run. The command after its "Next:" must then finish the upgrade in one start, under load, and leave what the
 //! same upgrade leaves on a server without Galera.
 
+use std::collections::BTreeMap;
 use std::process::Command;
 use std::time::Instant;
 
@@ -101,6 +102,12 @@ async fn upgrades(application: Application) -> Result<(), Trouble> {
     let forecast = ran(logged_in(dry_run, &first.opts()?));
     let advice = forecast.stdout.replace("To take these risks: ", "Next: ");
     assert!(matches!(forecast.code, 0 | 3) && advice.contains("Next: "), "{}\n{}", forecast.stdout, forecast.stderr);
+    let mut questions = BTreeMap::<&str, usize>::new();
+    for (code, _) in advice.rsplit("Next: ").next().unwrap().split([' ', ',', '\'']).filter_map(|it| it.split_once('@'))
+    {
+        *questions.entry(code).or_default() += 1;
+    }
+    eprintln!("{} meets these questions: {questions:?}", application.name);
     let profile = Profile { database: "clients".to_owned(), ..Profile::default() };
     workload::prepare(cluster, &profile.database, profile.clients).await?;
     let clients = Workload::start(cluster.app_opts()?, profile)?;
@@ -110,11 +117,10 @@ async fn upgrades(application: Application) -> Result<(), Trouble> {
     clients.stop();
     let said = said.expect_code(0).stderr;
     eprintln!(
-        "{}: {} {} answers; {through_us:.0?} under load, {directly:.0?} on a plain server; failed statements of \
+        "{}: {} {through_us:.0?} under load, {directly:.0?} on a plain server; failed statements of \
          clients: {:?}",
         application.name,
         said.lines().rfind(|line| line.starts_with("Done in ")).unwrap(),
-        advice.rsplit("Next: ").next().unwrap().matches('@').count(),
         figures.failed,
     );
     assert_all_home(cluster).await;

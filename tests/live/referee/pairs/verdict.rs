@@ -222,7 +222,16 @@ impl Hearing<'_> {
 
     /// Compares with the plain client, which has run `migration`.
     async fn compare(&self, ours: &Snapshot, migration: &str) -> Result<Vec<String>, Trouble> {
-        Ok(explain(self.servers, self.case, &self.story.ledger, migration, &(ours, Vec::new())).await?.1)
+        let (twins, mut found) =
+            explain(self.servers, self.case, &self.story.ledger, migration, &(ours, Vec::new())).await?;
+        // The answer `recompute-values` orders one more UPDATE of the rows that were shown, and that fires the table's triggers.
+        let has_recomputed =
+            self.story.attempts.iter().any(|it| it.words.iter().any(|word| word == "recompute-values"));
+        let rows = ours.differences(&Vec::from_iter(twins.iter().map(|twin| &twin.snapshot)));
+        if has_recomputed && rows.iter().all(|row| row.is_in(&self.case.words("triggers write"))) {
+            found.retain(|text| !text.starts_with("rows of "));
+        }
+        Ok(found)
     }
 
     /// Any number of statements may have run, after `abort` the last in part. Apart from what they fill, `t` must hold each write.
