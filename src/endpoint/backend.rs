@@ -63,6 +63,8 @@ pub struct Reply {
     pub(crate) early_commit: Option<Box<EarlyCommit>>,
     /// The engine has not run the row change, so this is no answer for the client.
     pub(super) handed_back: Option<Box<HandedBack>>,
+    /// The announced row change is a fill, whose rows the engine wants to see before they commit.
+    pub(crate) wants_to_see_rows: bool,
 }
 
 /// A row change that must run in the client's session.

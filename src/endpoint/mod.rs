@@ -85,6 +85,8 @@ pub enum Announcement {
     Statement(Announced),
     /// Something is about to run whose effect on the rows is unknown.
     Unreadable,
+    /// The fill with this digest has run in the client's transaction, which still holds its rows.
+    Filled(String),
     /// The row changes with these digests are about to commit.
     Commit(Vec<String>),
     Committed(Vec<Committed>),

@@ -37,6 +37,8 @@ pub(super) struct Announcements {
     is_running: bool,
     /// The engine has been told that they are about to commit.
     is_commit_announced: bool,
+    /// The digest of the running statement, if the engine wants to see its rows before they commit.
+    fill: Option<String>,
 }
 
 impl Announcements {
@@ -57,6 +59,7 @@ impl Announcements {
 
     /// A statement has ended.
     pub(super) fn follow(&mut self, has_failed: bool) {
+        self.fill = None;
         if std::mem::take(&mut self.is_running) && has_failed {
             self.open.pop();
         }
@@ -101,6 +104,7 @@ impl Client {
         asked: &Intent,
         home: Option<&str>,
     ) -> io::Result<Option<Reply>> {
+        self.announcements.fill = None;
         let short = abridged(text, self.dialect);
         let Some(has_values) = self.announcements.count(&shape_of(&short, self.dialect)) else { return Ok(None) };
         let tree = crate::ddl::parse(&short, self.dialect);
@@ -121,7 +125,9 @@ impl Client {
         let statement = self.announced(short.to_owned(), SentKind::Rows, Some(database), may_replay);
         let digest = statement.digest.clone();
         let answer = self.tell_sources(Announcement::Statement(statement)).await;
-        if answer.as_ref().is_some_and(|answer| answer.error.is_none()) {
+        if let Some(answer) = answer.as_ref().filter(|answer| answer.error.is_none()) {
+            // Under LOCK TABLES the engine could not read the rows, and a fence keeps clients away.
+            self.announcements.fill = (answer.wants_to_see_rows && self.locks.is_none()).then(|| digest.clone());
             self.announcements.open.push(Committed { digest, is_sure: true });
             (self.announcements.is_running, self.announcements.is_commit_announced) = (true, false);
             if self.backend.lock().await.autocommits() {
@@ -129,6 +135,18 @@ impl Client {
             }
         }
         Ok(answer)
+    }
+
+    /// Whether the running statement must not commit before [`Self::announce_filled`].
+    pub(super) fn is_running_fill(&self) -> bool {
+        self.announcements.fill.is_some()
+    }
+
+    /// After a row change has run in the client's session.
+    pub(super) async fn announce_filled(&self) {
+        if let Some(digest) = self.announcements.fill.clone() {
+            self.tell_sources(Announcement::Filled(digest)).await;
+        }
     }
 
     /// Before a CALL or LOAD DATA.

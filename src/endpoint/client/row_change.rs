@@ -205,11 +205,11 @@ impl Client {
         change.is_temporary || at_most.is_some_and(fits) && !change.shape.passes_on(&change.size)
     }
 
-    /// Sends a statement and counts its rows. One that `may_be_large` does not commit by itself.
+    /// Sends a statement and counts its rows. A fill, or one that `may_be_large`, does not commit by itself.
     async fn attempt(&mut self, sent: &Sent<'_>, change: &Weighed, may_be_large: bool) -> io::Result<Attempt> {
         let mut backend = self.backend.lock().await;
         // BEGIN would give table locks back.
-        let is_held = may_be_large
+        let is_held = (may_be_large || self.is_running_fill())
             && change.shape.extent != Extent::Program
             && change.can_be_rolled_back
             && backend.autocommits()
@@ -227,6 +227,9 @@ impl Client {
 
     /// Commits a statement that was held, and gives the answer that it would have had in autocommit mode.
     async fn finish(&mut self, attempt: Attempt, number: &mut u8) -> io::Result<Reply> {
+        if attempt.reply.error.is_none() {
+            self.announce_filled().await;
+        }
         if !attempt.is_held {
             return Ok(attempt.reply);
         }

@@ -55,6 +55,7 @@ impl Migration<'_> {
         match announcement {
             Announcement::Committed(statements) => self.sources.committed(&statements).await,
             Announcement::Commit(digests) if client.is_some() => self.sources.before_commit(&digests).await,
+            Announcement::Filled(digest) if client.is_some() => self.sources.see_uncommitted_fill(&digest).await,
             // Between its changes, a service passes on the ordinary work of an application.
             Announcement::Statement(statement) if client.is_some() && self.command.is_some() => {
                 answer = self.before_statement(statement, endpoint, sink, signals).await;
@@ -74,7 +75,9 @@ impl Migration<'_> {
                     self.sources.forbid_replays();
                 }
             }
-            Announcement::Commit(_) | Announcement::Statement(Announced { kind: SentKind::Query, .. }) => {}
+            Announcement::Commit(_)
+            | Announcement::Filled(_)
+            | Announcement::Statement(Announced { kind: SentKind::Query, .. }) => {}
             Announcement::Unreadable | Announcement::Statement(_) => self.sources.forbid_replays(),
         }
         self.save_sources(false).await;
@@ -98,12 +101,13 @@ impl Migration<'_> {
         signals: &mut Signals,
     ) -> Result<Reply, ClientError> {
         let (dialect, sent) = (statement.dialect, sent_statement(statement).await);
-        let (sql, database) = (sent.sql.clone(), sent.database.clone());
+        let (sql, database, digest) = (sent.sql.clone(), sent.database.clone(), sent.digest.clone());
         let care = self.examine(sent, dialect).await?;
         let id = statement_id(database.as_deref().unwrap_or_default(), &sql, dialect);
         self.ask_about((&sql, database.as_deref()), &id, &care, endpoint, sink, signals).await?;
-        let reply = care.reply();
+        let mut reply = care.reply();
         self.note_care(care, dialect).await;
+        reply.wants_to_see_rows = self.sources.fill_of(&digest).is_some();
         Ok(reply)
     }
 

@@ -449,7 +449,11 @@ impl RowHistory {
             let becomes_null = format!("{is_null} AND OLD.{} IS NOT NULL", quote_name(&place.1));
             let (from, fenced, replay) = match plan_null_replay(&self.changes, &self.added, place) {
                 Some(CatchUp { from, replay, statements, client_values, .. }) => {
-                    (from, watched.clone(), Some(Replayed { replay, statements, watched, client_values }))
+                    // A row that a client deletes and inserts again would fire the backfill's triggers a second time.
+                    let delete = statements.iter().any(|it| self.fires_triggers(*it)).then(|| "TRUE".to_owned());
+                    let replayed =
+                        Replayed { replay, statements, watched: Writes { delete, ..watched.clone() }, client_values };
+                    (from, watched, Some(replayed))
                 }
                 None => (first, Writes { update: Some(becomes_null), ..watched }, None),
             };

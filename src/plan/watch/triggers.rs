@@ -139,6 +139,8 @@ impl WatchTriggers<'_> {
             let record = |kind| records.record(event, kind, replay);
             let cleared = replayed.and_then(|it| it.client_values.cleared.as_ref()).filter(|_| event == "UPDATE");
             steps.extend(cleared.map(|cleared| format!("IF {cleared} THEN {} END IF;", record(WatchRecord::Cleared))));
+            let fills_nulls = replay.is_some_and(|replay| replay.where_null.is_some());
+            steps.extend((event == "DELETE" && fills_nulls).then(|| record(WatchRecord::Cleared)));
             steps.push(match client_value {
                 Some(own) => format!(
                     "IF {own} THEN {} ELSE {} END IF;",

@@ -6,7 +6,7 @@ use mysql_async::prelude::Queryable;
 
 use super::transactions::{Deploy, NEEDS_ANSWER, error_code, send};
 use crate::folders::{assert_says, value};
-use crate::support::{Test, all_caught_up, database, shared};
+use crate::support::{Test, all_caught_up, database, shared, until};
 
 pub fn tests() -> Vec<Test> {
     vec![
@@ -15,6 +15,7 @@ pub fn tests() -> Vec<Test> {
         test!(Full, a_clients_value_needs_an_answer),
         test!(Full, nulls_are_filled_before_not_null),
         test!(Full, a_trigger_fires_once_for_each_filled_null),
+        test!(Full, a_write_that_waits_for_the_fill_is_a_clients),
         test!(Quick, a_source_that_cannot_be_replayed_goes_only_if_it_is_unchanged),
         test!(Full, a_second_read_forgets_no_write),
         test!(Full, a_loop_does_not_run_twice_after_a_question),
@@ -126,6 +127,24 @@ async fn nulls_are_filled_before_not_null() -> Result<(), Error> {
     send(&mut tool, &[DROP]).await;
     deploy.exit(0).expect_code(0);
     assert_eq!(cents(&sandbox, "src_nulls.t").await, "1:700,2:200,99:900,100:100");
+    Ok(())
+}
+
+async fn a_write_that_waits_for_the_fill_is_a_clients() -> Result<(), Error> {
+    let sandbox = shared().await;
+    anew(&sandbox, "src_waits").await?;
+    let deploy = Deploy::start(&sandbox, "src_waits", &YES);
+    let mut tool = deploy.session(&FILL).await;
+    let port: u16 = tool.query_first("SELECT @@port").await.unwrap().unwrap();
+    let node = sandbox.nodes().iter().find(|node| node.opts().unwrap().tcp_port() == port).unwrap();
+    let (written, ()) = tokio::join!(node.execute("UPDATE src_waits.t SET cents = NULL WHERE id = 2"), async {
+        let waits = async || node.status("Innodb_row_lock_current_waits").await.unwrap().as_deref() != Some("0");
+        until("the client waits for the row", waits).await;
+        send(&mut tool, &["COMMIT"]).await;
+    });
+    written?;
+    assert_eq!(error_code(tool.query_drop(DROP).await), Some(NEEDS_ANSWER));
+    assert_says(&deploy.exit(1).expect_code(1), &["id = 2: stored is cents = NULL"]);
     Ok(())
 }
 

@@ -150,7 +150,7 @@ pub(crate) struct ToolRequest {
     pub(crate) takes_errors: bool,
     /// The row change has committed chunks, which a second start must not repeat. This overrides `takes_errors`.
     pub(crate) is_half_way: bool,
-    /// The row change is not tried whole: the client's session has counted too many rows, or a reset needs its chunks.
+    /// The row change is not tried whole: the client's session has counted too many rows, or only chunks can tell its values from those of clients.
     pub(crate) was_too_large: bool,
     /// The SET that copies the client's user variables into the run's session, which executes the client's DML.
     pub(crate) values: Option<String>,

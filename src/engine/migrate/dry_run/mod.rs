@@ -156,6 +156,7 @@ impl<'a> DryRun<'a> {
             Announcement::Commit(digests) => self.sources.before_commit(&digests).await,
             Announcement::Committed(statements) => self.sources.committed(&statements).await,
             Announcement::Unreadable => self.sources.forbid_replays(),
+            Announcement::Filled(_) => {}
         }
         Ok(Reply::done())
     }

@@ -68,8 +68,8 @@ struct Filling {
     fill: Fill,
     /// The rows in which clients had stored a value before it. `None` if the fill gets no fingerprints.
     clients_rows: Option<BTreeSet<Key>>,
-    /// The fingerprints that its chunks have taken.
-    of_chunks: Option<Vec<u64>>,
+    /// The fingerprints that were taken while it held its rows.
+    taken: Option<Vec<u64>>,
 }
 
 /// What a statement needs so that it loses no write of a client.
@@ -166,7 +166,17 @@ impl<'a> Sources<'a> {
     /// Takes the fingerprints that the chunks of that row change have taken.
     pub(super) fn note_chunks(&mut self, digest: &str, fingerprints: Option<Vec<u64>>) {
         if let Some(filling) = self.uncommitted.get_mut(digest).and_then(|it| it.fill.as_mut()) {
-            filling.of_chunks = fingerprints;
+            filling.taken = fingerprints;
+        }
+    }
+
+    /// Takes the fingerprints of a fill that has run whole. A client that waits for one of its rows writes right after the commit,
+    /// and that value would then pass for the fill's own.
+    pub(super) async fn see_uncommitted_fill(&mut self, digest: &str) {
+        if let Some(filling) = self.uncommitted.get_mut(digest).and_then(|it| it.fill.as_mut())
+            && let Some(clients_rows) = &filling.clients_rows
+        {
+            filling.taken = self.probe.uncommitted_fingerprints(&filling.fill, &self.fingerprints, clients_rows).await;
         }
     }
 
@@ -178,7 +188,7 @@ impl<'a> Sources<'a> {
             Some(_) => None,
             None => Some(BTreeSet::new()),
         };
-        Filling { fill, clients_rows, of_chunks: None }
+        Filling { fill, clients_rows, taken: None }
     }
 
     /// Goes on with the ledger of an unfinished start. No fill of it is replayed if somebody has changed the definitions since.
@@ -489,10 +499,10 @@ impl<'a> Sources<'a> {
             fills.extend(fill.map(|it| (it.fill.id.clone(), it)));
         }
         self.take_checksums(changed).await;
-        for (id, Filling { fill, clients_rows, of_chunks }) in fills {
-            let stored = match (of_chunks, clients_rows) {
+        for (id, Filling { fill, clients_rows, taken }) in fills {
+            let stored = match (taken, clients_rows) {
                 (None, Some(clients_rows)) => self.probe.fingerprints(&fill, &self.fingerprints, &clients_rows).await,
-                (of_chunks, _) => of_chunks,
+                (taken, _) => taken,
             };
             self.fingerprints.by_fill().remove(&id);
             stored.into_iter().for_each(|stored| self.fingerprints.add(&id, stored));

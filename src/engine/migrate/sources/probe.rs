@@ -136,6 +136,28 @@ impl Probe<'_> {
         self.record(fill, known, async |recorder, session| recorder.all_fingerprints(session, clients_rows).await).await
     }
 
+    /// The same before its commit, which only the tool's own node can show.
+    pub(super) async fn uncommitted_fingerprints(
+        &self,
+        fill: &Fill,
+        known: &Fingerprints,
+        clients_rows: &BTreeSet<Key>,
+    ) -> Option<Vec<u64>> {
+        let node = self.connector.nodes().iter().find(|node| node.name == self.tools_node)?;
+        let mut session = self.connector.observer(node).await.ok()?;
+        let read = async {
+            let Some(recorder) = Recorder::open(&mut session, fill, known).await? else { return Ok(None) };
+            session.query_all("SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED; START TRANSACTION").await?;
+            recorder.all_fingerprints(&mut session, clients_rows).await.map(Some)
+        };
+        let read = read.await;
+        // A session that is still in the transaction must not serve another reader.
+        if session.roll_back().await.is_ok() {
+            session.close().await;
+        }
+        read.inspect_err(|error| tracing::info!("A fill could not be read before its commit. {error}")).ok()?
+    }
+
     /// `None` if the rows cannot be read. Without fingerprints a replay only asks more.
     async fn record<T>(
         &self,

@@ -250,7 +250,9 @@ impl Combination {
     /// The right answer if the run asks about the values in new columns. Empty where it has no cause to ask.
     fn answer_on_values(&self) -> &'static str {
         // No trigger has seen what came before a tool's DROP, so a row that was replaced looks like one that was cleared.
-        let looks_cleared = self.is_migrate() && self.client.name == "replaces";
+        // And a replay on such a row would fire the table's triggers a second time.
+        let has_triggers = self.all(|it| it.then).iter().any(|sql| sql.contains("CREATE TRIGGER"));
+        let looks_cleared = (self.is_migrate() || has_triggers) && self.client.name == "replaces";
         match self.client.manner {
             Manner::ClearsValues => "keep-client-values",
             Manner::SavesWholeRows => "recompute-values",
