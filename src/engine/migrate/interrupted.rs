@@ -47,7 +47,8 @@ impl Migration<'_> {
         if !ending.outcome.is_final() {
             let next =
                 if way == Way::Forward && ending.way_on != WayOn::Abort { "schema resume" } else { "schema abort" };
-            return Err(failure(format!("Run {} could not be {how}: {}", run.id, ending.text)).next(next));
+            let open = failure(format!("Run {} could not be {how}: {}", run.id, ending.text));
+            return Err(if ending.way_on == WayOn::Choose { open } else { open.next(next) });
         }
         if self.terms.forgets {
             return Ok(());

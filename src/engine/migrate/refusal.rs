@@ -301,6 +301,8 @@ pub(super) fn incomplete_run_error(ending: Ending, of_rows: bool) -> ClientError
     let failure = Failure::new(ending.outcome.code(), text);
     let values_differ = ending.outcome.is_final() && ending.way_on == WayOn::Choose;
     let mut error = ClientError::from(match (ending.outcome.is_final(), of_rows) {
+        // Either answer loses a value, so no next command gives one.
+        (false, _) if ending.way_on == WayOn::Choose => failure,
         (false, _) => failure.next("schema resume"),
         (true, false) => failure.next("schema status"),
         (true, true) => failure,

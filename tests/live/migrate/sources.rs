@@ -4,15 +4,17 @@ use galera_schema::sandbox::{Error, Sandbox};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 
+use super::config;
 use super::transactions::{Deploy, NEEDS_ANSWER, error_code, send};
 use crate::folders::{assert_says, value};
-use crate::support::{Test, all_caught_up, database, shared, until};
+use crate::support::{Test, all_caught_up, database, schema, shared, until};
 
 pub fn tests() -> Vec<Test> {
     vec![
         test!(Quick, a_fill_is_replayed_before_its_source_goes),
         test!(Full, a_fill_is_replayed_across_a_second_start),
         test!(Full, a_clients_value_needs_an_answer),
+        test!(Full, a_clients_value_during_a_copy_is_answered_by_resume),
         test!(Full, nulls_are_filled_before_not_null),
         test!(Full, a_trigger_fires_once_for_each_filled_null),
         test!(Full, a_write_that_waits_for_the_fill_is_a_clients),
@@ -108,6 +110,34 @@ async fn a_clients_value_needs_an_answer() -> Result<(), Error> {
         deploy.exit(0).expect_code(0);
         assert_eq!(cents(&sandbox, "src_value.t").await, expected);
     }
+    Ok(())
+}
+
+async fn a_clients_value_during_a_copy_is_answered_by_resume() -> Result<(), Error> {
+    const SHADOW: &str = "SELECT IFNULL(MAX(table_name), '') FROM information_schema.tables \
+                          WHERE table_schema = 'src_copy' AND table_name LIKE 'galera_schema_shadow%'";
+    let sandbox = shared().await;
+    anew(&sandbox, "src_copy").await?;
+    application(&sandbox, "src_copy", "INSERT INTO t SELECT seq, 1, 0 FROM seq_4_to_100000; ANALYZE TABLE t").await?;
+    let deploy = Deploy::under(&config(&sandbox, "25ms"), &sandbox, "src_copy", &YES);
+    let mut tool = deploy.session(&FILL[1..]).await;
+    let (dropped, written) = tokio::join!(tool.query_drop("ALTER TABLE t DROP total, MODIFY n BIGINT"), async {
+        until("the copy has begun", async || {
+            let shadow = value(&sandbox, SHADOW).await.unwrap();
+            value(&sandbox, &format!("SELECT COUNT(*) FROM src_copy.`{shadow}` WHERE id = 2"))
+                .await
+                .is_ok_and(|it| it == "1")
+        })
+        .await;
+        application(&sandbox, "src_copy", "UPDATE t SET cents = 5 WHERE id = 2").await
+    });
+    written?;
+    assert!(dropped.is_err());
+    let stopped = deploy.exit(1).expect_code(1);
+    assert_says(&stopped, &["id = 2: stored is cents = 5", "schema resume --accept keep-client-values"]);
+    assert!(!stopped.stderr.contains("Next:"), "{}", stopped.stderr);
+    schema(&sandbox, &["resume", "--yes", "--accept", "keep-client-values"]).expect_code(0);
+    assert_eq!(cents(&sandbox, "src_copy.t WHERE id < 4").await, "1:100,2:5,3:300");
     Ok(())
 }
 

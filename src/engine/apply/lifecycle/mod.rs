@@ -14,7 +14,7 @@ use super::context::Context;
 use super::context::tool_request::ToolRequest;
 use super::sender::binlog;
 use super::step::{members, stall_limit};
-use super::watch::write_watch;
+use super::watch::{stops, write_watch};
 use super::{earlier, session, trigger_cache, verify};
 use crate::engine::Signals;
 use crate::engine::apply::nodes::Nodes;
@@ -93,6 +93,11 @@ async fn clean_up(executor: &mut Executor<'_>, state: &State, ending: &mut Endin
     if executor.is_resumed && ending.way_on == WayOn::Choose && ending.outcome.is_final() {
         ending.text +=
             "\n  Start the migration tool again. `schema migrate` then asks which values these rows are to have.";
+    }
+    // The question on a tool's fill is answered at the tool's next start, unless a copy keeps the run open.
+    let is_of_tools_fill = cx.plan.statements.iter().flat_map(|it| &it.watches).any(|watch| watch.earlier.is_some());
+    if is_of_tools_fill && ending.way_on == WayOn::Choose && !ending.outcome.is_final() {
+        ending.text += &stops::answers_to_resume();
     }
     cx.nodes.mode = Mode::CLEAN_UP;
     cx.nodes.sender.end_series().await;

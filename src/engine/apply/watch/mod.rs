@@ -5,5 +5,5 @@ pub(crate) mod checksums;
 mod fenced_source;
 pub(crate) mod signs;
 mod span;
-mod stops;
+pub(super) mod stops;
 pub(crate) mod write_watch;

@@ -45,13 +45,20 @@ pub(super) fn rows_differ(watch: &Watch, conflicts: &[Conflict], bypass: Option<
     }
     let text = format!(
         "{rows} row(s) of {table} do not hold what the backfill of statement {from} computes from them. {why} The source is \
-         untouched, and none of these rows was overwritten.\n    {}\n  \
-         To keep the stored values, and lose what the source says:\n    schema resume --accept {KEEP_CLIENT_VALUES}\n  \
-         To overwrite them with the computed values:\n    schema resume --accept {RECOMPUTE_VALUES}\n  \
-         You can also correct the rows and run `schema resume`, or end the run with `schema abort`.",
-        listed.join("\n    ")
+         untouched, and none of these rows was overwritten.\n    {}{}",
+        listed.join("\n    "),
+        answers_to_resume()
     );
     stop(WayOn::Choose, failed(text))
+}
+
+/// The lines that end the text of a run which stays open because rows differ.
+pub(in crate::engine::apply) fn answers_to_resume() -> String {
+    format!(
+        "\n  To keep the stored values, and lose what the source says:\n    schema resume --accept {KEEP_CLIENT_VALUES}\n  \
+         To overwrite them with the computed values:\n    schema resume --accept {RECOMPUTE_VALUES}\n  \
+         You can also correct the rows and run `schema resume`, or end the run with `schema abort`."
+    )
 }
 
 /// Writes have happened that no replay can make up for. `what` is a sentence on them.

@@ -137,7 +137,7 @@ impl Attempt {
 
     /// It has stopped to ask whether the values that clients have written stay.
     pub fn asks(&self) -> bool {
-        self.ran.code == 6 && self.says(&format!("schema resume {RECOMPUTE}"))
+        self.ran.code != 0 && self.says(&format!("schema resume {RECOMPUTE}"))
     }
 
     /// The same under `migrate`, where the answer is given to the tool's next start.
