@@ -18,6 +18,7 @@ pub fn tests() -> Vec<Test> {
         test!(Full, a_delete_yields),
         test!(Full, rows_that_stay_locked_end_the_trial),
         test!(Full, an_aborted_chunk_rolls_back),
+        test!(Full, a_whole_update_misses_no_moved_row),
     ]
 }
 
@@ -105,6 +106,24 @@ async fn an_aborted_chunk_rolls_back() -> Result<(), Error> {
     }
     let left = session.query(&format!("SELECT n + @@in_transaction FROM {DATABASE}.t")).await.unwrap();
     assert_eq!(left.scalar::<u64>().unwrap(), Some(3));
+    Ok(())
+}
+
+/// While the UPDATE waits for the second row, a client on another node moves the third to the front.
+async fn a_whole_update_misses_no_moved_row() -> Result<(), Error> {
+    let sandbox = shared().await;
+    loaded(&sandbox, DATABASE, &table("PRIMARY KEY", 3)).await;
+    let (node, config) = (&sandbox.nodes()[0], quick_config(&sandbox));
+    let mut holder = node.connect().await?;
+    holder.query_drop(format!("BEGIN; SELECT n FROM {DATABASE}.t WHERE id = 2 FOR UPDATE")).await.unwrap();
+    let run = Running::start(config.path(), &["apply", "--yes", "-D", DATABASE, "-e", "UPDATE t SET n = n * 2"]);
+    let waits = async || node.status("Innodb_row_lock_current_waits").await.unwrap().as_deref() != Some("0");
+    until("the run waits for the row", waits).await;
+    sandbox.nodes()[1].execute_in(DATABASE, "UPDATE t SET id = 0 WHERE id = 3").await?;
+    all_caught_up(&sandbox).await;
+    holder.disconnect().await.unwrap();
+    assert_eq!(run.end(), 0);
+    assert_eq!(node.value(&format!("SELECT SUM(n) FROM {DATABASE}.t")).await?.as_deref(), Some("6"));
     Ok(())
 }
 

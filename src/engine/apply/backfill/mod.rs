@@ -59,7 +59,7 @@ use super::context::migration_session::{MigrationSession, TEXT_NOT_JOURNALED};
 use super::context::tool_request::RowsLeft;
 use super::step::standby_fence;
 use crate::cluster::{ClusterError, Outcome, Session};
-use crate::dml::{Chunks, updated_rows_clause};
+use crate::dml::{Chunks, Head, Verb, updated_rows_clause};
 use crate::engine::runtime::reporter::Reporter;
 use crate::event::Event;
 use crate::plan::{MAX_ROWS_PER_TRANSACTION, Plan, PlannedStatement, RowWork};
@@ -324,7 +324,7 @@ async fn transaction(
     open.run_steps_before(cx.pass, first).await?;
     let is_alone = statements.len() == 1;
     // Autocommit is off because a handler may swallow the error that ended the transaction. What follows must not commit then.
-    let start = begin_sql(first, is_alone, "SET SESSION autocommit = 0");
+    let start = begin_sql(first, is_alone && !must_lock_gaps(first, open.dialect), "SET SESSION autocommit = 0");
     match mark {
         None => marks.begin_after(&format!("{start}; "), &mut open.session, None).await?,
         Some(_) => drop(open.session.query_all(&start).await?),
@@ -449,6 +449,13 @@ fn needs_session_state(statement: &PlannedStatement) -> bool {
 fn report_started(reporter: &Reporter<'_>, node: &str, statement: &PlannedStatement) {
     let sql = without_secrets(&statement.execute).into_owned();
     reporter.report(Event::RowsStarted { node: node.to_owned(), statement: statement.index, sql });
+}
+
+/// Whether a statement that runs whole keeps the server's isolation level, as in the plain client. Without gap locks an UPDATE misses
+/// a row that a client moves behind it, and only for an online shape does that count as a new row.
+fn must_lock_gaps(statement: &PlannedStatement, dialect: Dialect) -> bool {
+    let is_update = Head::read(&statement.execute, dialect).is_some_and(|head| head.verb == Verb::Update);
+    is_update && statement.rows().is_some_and(|rows| rows.needs_fence || rows.parts.is_none())
 }
 
 /// The SQL that begins a transaction with `start`. A single statement runs in READ COMMITTED unless the migration sets an isolation level.
