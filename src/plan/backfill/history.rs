@@ -673,8 +673,8 @@ mod tests {
             (STAMP, "UPDATE t SET new = CONCAT(old, n), n = n; UPDATE t SET slug = new", "fence t 3-5"),
             (STAMP, "UPDATE t SET new = CONCAT(old, n), n = n; UPDATE t SET name = 1", "replay t 3-4 x1, fence t 4-5"),
             (STAMP, "UPDATE t SET slug = name; UPDATE t SET new = CONCAT(old, n), n = n", "fence t 4-5"),
-            (TRIGGER, "UPDATE t SET new = old; DROP TRIGGER r", "fence t 3-5"),
-            (TRIGGER, "UPDATE t SET new = old", "fence t 3-4"),
+            (TRIGGER, "UPDATE t SET new = old; DROP TRIGGER r", "fence t 3-3, fence t 3-5"),
+            (TRIGGER, "UPDATE t SET new = old", "fence t 3-3, fence t 3-4"),
             (KEY, "UPDATE t SET new = CONCAT(old, n); DELETE FROM a", "replay t 3-4 x1, fence t 4-5"),
             (KEY, "UPDATE t SET new = CONCAT(old, n); UPDATE a SET id = -id", "replay t 3-4 x1, fence t 4-5"),
             (KEY, "UPDATE t SET new = CONCAT(old, n); UPDATE a SET town = ''", "replay t 3-5 x1"),
@@ -765,7 +765,6 @@ mod tests {
                 "UPDATE a SET town = f(of)",
             ),
             ("CREATE PROCEDURE p() UPDATE t SET new = old", "CALL p()"),
-            ("CREATE TRIGGER r BEFORE UPDATE ON t FOR EACH ROW SET NEW.name = OLD.old", "UPDATE t SET n = 1"),
             ("CREATE TABLE b LIKE t", "INSERT IGNORE INTO b SELECT * FROM t"),
             ("DO 0", "BEGIN NOT ATOMIC UPDATE t SET new = old; END"),
             ("DO 0", "CREATE TABLE b (x INT) SELECT old FROM t"),
@@ -773,6 +772,12 @@ mod tests {
         ] {
             assert_eq!(watched(&format!("{before}; {backfill}; ALTER TABLE t DROP old")), "fence t 3-4", "{backfill}");
         }
+        // The first of these fences holds the key while the chunks fire the trigger.
+        let trigger = "CREATE TRIGGER r BEFORE UPDATE ON t FOR EACH ROW SET NEW.name = OLD.old";
+        assert_eq!(
+            watched(&format!("{trigger}; UPDATE t SET n = 1; ALTER TABLE t DROP old")),
+            "fence t 3-3, fence t 3-4"
+        );
         let through_virtual =
             "ALTER TABLE t ADD v TEXT AS (UPPER(old)); UPDATE t SET name = v; ALTER TABLE t DROP v, DROP old";
         assert_eq!(watched(through_virtual), "fence t 3-4");
