@@ -148,7 +148,7 @@ pub struct RowWork {
     /// The effects of the statement, where it is a CALL or a block.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub routine: Option<Routine>,
-    /// The triggers that hold a natural key if the run takes chunks after all, although the plan expects none.
+    /// The triggers that hold the primary key if the run takes chunks after all, although the plan expects none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key_fence: Option<KeyFence>,
     /// Its chunks are exact only behind a fence.

@@ -24,6 +24,7 @@ pub fn tests() -> Vec<Test> {
         test!(Quick, archiving_leaves_each_row_in_one_table),
         test!(Full, a_new_table_is_a_picture_of_one_instant),
         test!(Full, a_fill_leaves_a_clients_value_alone_whatever_the_default),
+        test!(Full, a_fill_reaches_the_rows_that_clients_move),
         test!(Full, a_cleared_value_is_a_clients),
         test!(Full, a_file_that_is_corrected_after_an_abort_asks_before_its_source_goes),
     ]
@@ -232,6 +233,23 @@ async fn a_fill_leaves_a_clients_value_alone_whatever_the_default() -> Outcome {
         writer.stop().await;
         let wrong = "SELECT SUM(NOT label <=> IF(v, code, 'mine')) FROM er_values.t";
         assert_eq!(value(&sandbox, wrong).await?, "0", "{default}");
+    }
+    Ok(())
+}
+
+async fn a_fill_reaches_the_rows_that_clients_move() -> Outcome {
+    const FOLLOWS: &str = "CREATE TABLE head (id INT PRIMARY KEY) SELECT id FROM t; ALTER TABLE t ADD FOREIGN KEY (id) REFERENCES head (id) ON UPDATE CASCADE";
+    let sandbox = shared().await;
+    let directly: fn(u64) -> String = |id| format!("UPDATE t SET id = -id WHERE id = {id}");
+    let by_cascade: fn(u64) -> String = |id| format!("UPDATE head SET id = -id WHERE id = {id}");
+    for (more, moves) in [("DO 0", directly), (FOLLOWS, by_cascade)] {
+        loaded(&sandbox, "er_moved", &format!("{TABLES} {more}")).await;
+        let writer = Writer::start(&sandbox, "er_moved", moves).await;
+        let apply = ["apply", "--yes", "--method", "toi", "--accept", "write-stall"];
+        run(&sandbox, "er_moved", &apply, "ALTER TABLE t ADD w INT; UPDATE t SET w = v").expect_code(0);
+        let writes = writer.stop().await;
+        assert!(writes.changed_rows > 0 && writes.rejected > 0, "{writes:?}");
+        assert_eq!(value(&sandbox, "SELECT SUM(w IS NULL) FROM er_moved.t").await?, "0", "{more}");
     }
     Ok(())
 }

@@ -134,7 +134,7 @@ impl Migration<'_> {
         let request = ToolRequest {
             values: Some(values.script),
             // Only chunks take fingerprints before a client can write over the fill's values.
-            was_too_large: change.was_too_large || fill.is_some(),
+            takes_chunks: change.was_too_large || fill.is_some(),
             fill: fill.clone(),
             fingerprints: self.sources.fingerprints.clone(),
             ..ToolRequest::default()

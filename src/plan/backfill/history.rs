@@ -15,15 +15,13 @@ use super::transactions::tables;
 use crate::ddl::KEPT_PREFIX;
 use crate::ddl::ast::{Kind, Statement};
 use crate::ddl::model::{Applied, Catalog, Column, Lookup, Table};
-use crate::dml::{Change, Chunks, KeyKind, Selection, UpdateShape, Verb, deletes_only_listed, updated_columns};
+use crate::dml::{Change, Chunks, Selection, UpdateShape, Verb, deletes_only_listed, updated_columns};
 use crate::plan::FillReset;
 use crate::plan::facts::TableName;
 use crate::plan::shadow_table::parent_of;
 use crate::plan::watch::moved_columns::ColumnMove;
 use crate::plan::watch::new_column::NewColumn;
-use crate::plan::watch::replay::{
-    Added, Backfill, CatchUp, ColumnName, RowChange, changed_condition, plan_null_replay,
-};
+use crate::plan::watch::replay::{Added, Backfill, CatchUp, ColumnName, RowChange, plan_null_replay};
 use crate::plan::watch::source_check::{Chain, plan_checked_replay};
 use crate::plan::watch::wanted::{Purpose, Replayed, WantedWatch, Writes};
 use crate::plan::{Analysis, Trial};
@@ -204,9 +202,7 @@ impl RowHistory {
         self.changes.push(new);
         if let Some((parts, table)) = parts.zip(table) {
             let (shape, watches) = self.online_shape(analysis, parts, table);
-            let key = self.watch_for_moving_key(analysis.index, parts);
-            let walks_unwatched = matches!(shape, Some(OnlineShape::NewColumns | OnlineShape::Idempotent));
-            protection.watches.extend(watches.into_iter().chain(key.filter(|_| walks_unwatched)));
+            protection.watches.extend(watches);
             protection.shape = shape;
         }
         protection
@@ -372,23 +368,6 @@ impl RowHistory {
         // All writes are blocked: a trigger cannot detect one that reads the unfilled column, or stores its initial value.
         let (purpose, fenced) = (Purpose::Target { what, is_table: new_table.is_some() }, Writes::all());
         Some(WantedWatch { table, from, until: change.statement, purpose, fenced, replay: None })
-    }
-
-    /// A row whose primary key a client changes would be passed by the chunks, or met twice. That is fenced for a natural key, which
-    /// clients do change, and for the last row change if it is an UPDATE whose trigger would have its effect twice.
-    fn watch_for_moving_key(&self, index: usize, parts: &Chunks) -> Option<WantedWatch> {
-        let is_surrogate = matches!(parts.key.as_slice(), [only] if only.kind == KeyKind::Number);
-        let fires_twice =
-            self.changes.last().is_some_and(|it| it.verb == Some(Verb::Update) && it.footprint.runs_trigger);
-        let update = Some(changed_condition(parts.key.iter().map(|column| &column.name)));
-        ((!is_surrogate || fires_twice) && self.may_clients_write(&lower(&parts.table), None)).then(|| WantedWatch {
-            table: parts.table.clone(),
-            from: index,
-            until: index,
-            purpose: Purpose::Key { loses_source: false },
-            fenced: Writes { update, ..Writes::default() },
-            replay: None,
-        })
     }
 
     /// Records schema change number `index`, and returns the client writes that triggers must watch until it runs. `after` is the
@@ -599,7 +578,7 @@ mod tests {
         };
         let is_of_chunks = |watch: &WantedWatch| match watch.purpose {
             Purpose::Cascade { .. } => watch.from == watch.until,
-            Purpose::Chunks | Purpose::NewValues | Purpose::Reliance => true,
+            Purpose::Chunks | Purpose::NewValues | Purpose::Reliance | Purpose::Key { loses_source: false } => true,
             _ => false,
         };
         let watches = analyses.into_iter().flat_map(|analysis| analysis.backfill.watches);
@@ -673,8 +652,8 @@ mod tests {
             (STAMP, "UPDATE t SET new = CONCAT(old, n), n = n; UPDATE t SET slug = new", "fence t 3-5"),
             (STAMP, "UPDATE t SET new = CONCAT(old, n), n = n; UPDATE t SET name = 1", "replay t 3-4 x1, fence t 4-5"),
             (STAMP, "UPDATE t SET slug = name; UPDATE t SET new = CONCAT(old, n), n = n", "fence t 4-5"),
-            (TRIGGER, "UPDATE t SET new = old; DROP TRIGGER r", "fence t 3-3, fence t 3-5"),
-            (TRIGGER, "UPDATE t SET new = old", "fence t 3-3, fence t 3-4"),
+            (TRIGGER, "UPDATE t SET new = old; DROP TRIGGER r", "fence t 3-5"),
+            (TRIGGER, "UPDATE t SET new = old", "fence t 3-4"),
             (KEY, "UPDATE t SET new = CONCAT(old, n); DELETE FROM a", "replay t 3-4 x1, fence t 4-5"),
             (KEY, "UPDATE t SET new = CONCAT(old, n); UPDATE a SET id = -id", "replay t 3-4 x1, fence t 4-5"),
             (KEY, "UPDATE t SET new = CONCAT(old, n); UPDATE a SET town = ''", "replay t 3-5 x1"),
@@ -772,12 +751,8 @@ mod tests {
         ] {
             assert_eq!(watched(&format!("{before}; {backfill}; ALTER TABLE t DROP old")), "fence t 3-4", "{backfill}");
         }
-        // The first of these fences holds the key while the chunks fire the trigger.
         let trigger = "CREATE TRIGGER r BEFORE UPDATE ON t FOR EACH ROW SET NEW.name = OLD.old";
-        assert_eq!(
-            watched(&format!("{trigger}; UPDATE t SET n = 1; ALTER TABLE t DROP old")),
-            "fence t 3-3, fence t 3-4"
-        );
+        assert_eq!(watched(&format!("{trigger}; UPDATE t SET n = 1; ALTER TABLE t DROP old")), "fence t 3-4");
         let through_virtual =
             "ALTER TABLE t ADD v TEXT AS (UPPER(old)); UPDATE t SET name = v; ALTER TABLE t DROP v, DROP old";
         assert_eq!(watched(through_virtual), "fence t 3-4");

@@ -5,7 +5,7 @@
 //!
 //! | shape | why |
 //! |---|---|
-//! | a fill of columns that the migration has added | no client has used their names |
+//! | a fill of columns that the migration has added | no client has used their names, and a fence holds the primary key |
 //! | a DELETE, or an UPDATE that gives the same when it runs twice | a write counts as before or after it, row by row |
 //! | an INSERT .. SELECT into a new table that can be replayed | the replay makes it a picture of one instant |
 //! | an INSERT .. SELECT, and then a DELETE of the same rows | each chunk does both in one transaction |
@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 use super::cascading_parents::{Held, cascading_writes};
 use super::history::{OnlineShape, RowHistory};
 use crate::ddl::model::{Column, Table};
-use crate::dml::{Chunks, Verb, depends_on_set_columns, is_idempotent};
+use crate::dml::{Chunks, KeyKind, Verb, depends_on_set_columns, is_idempotent};
 use crate::plan::facts::TableName;
 use crate::plan::watch::replay::{ColumnName, RowChange, changed_condition};
 use crate::plan::watch::source_check::plan_checked_replay;
@@ -55,7 +55,29 @@ impl RowHistory {
                 };
             }
         };
-        (Some(shape), Vec::new())
+        (Some(shape), self.fences_on_key(change, chunks, shape))
+    }
+
+    /// The chunks pass a row whose primary key a client changes, or meet it twice. A fill would leave such a row empty. The other
+    /// shapes take it for a new row, unless the key is a natural one, which clients do change, or a trigger would fire twice.
+    fn fences_on_key(&self, change: &RowChange, chunks: &Chunks, shape: OnlineShape) -> Vec<WantedWatch> {
+        let is_surrogate = matches!(chunks.key.as_slice(), [only] if only.kind == KeyKind::Number);
+        let fires_twice = change.verb == Some(Verb::Update) && change.footprint.runs_trigger;
+        let is_held = match shape {
+            OnlineShape::NewColumns => true,
+            OnlineShape::Idempotent => !is_surrogate || fires_twice,
+            OnlineShape::ReplayedCopy | OnlineShape::Archiving => false,
+        };
+        let Some(fence) = self.watch_for_walked_key(change).filter(|_| is_held) else { return Vec::new() };
+        let fence = WantedWatch { purpose: Purpose::Key { loses_source: false }, ..fence };
+        let parents = self.fences_on_cascading_key(&fence, change);
+        [vec![fence], parents].concat()
+    }
+
+    /// The fences on the parents from which a cascade would change the key that the chunks of `change` follow, unseen by `watch`.
+    pub(super) fn fences_on_cascading_key(&self, watch: &WantedWatch, change: &RowChange) -> Vec<WantedWatch> {
+        let columns = change.walked.iter().flat_map(|(_, key)| key.iter().cloned()).collect();
+        self.fences_on_parents(watch, Held { rows: false, columns })
     }
 
     pub(super) fn fills_new_columns(&self, change: &RowChange) -> bool {

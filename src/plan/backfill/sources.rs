@@ -97,7 +97,10 @@ impl RowHistory {
                     },
                     replay: Some(catch_up.clone().into()),
                 };
-                let parents = if is_own { self.watches_for_cascades(&watch, &gone, &key) } else { Vec::new() };
+                let parents = match is_own {
+                    true => self.watches_for_cascades(&watch, &gone, &key),
+                    false => self.fences_on_cascading_key(&watch, earlier),
+                };
                 add_once(&mut watches, [watch].into_iter().chain(parents));
                 None
             } else {
@@ -151,7 +154,7 @@ impl RowHistory {
     }
 
     /// The fence on the key that the chunks of `reader` follow.
-    fn watch_for_walked_key(&self, reader: &RowChange) -> Option<WantedWatch> {
+    pub(super) fn watch_for_walked_key(&self, reader: &RowChange) -> Option<WantedWatch> {
         let (table, key) = reader.walked.as_ref()?;
         self.may_clients_write(table, None).then(|| WantedWatch {
             table: self.as_written(table),

@@ -4,6 +4,8 @@
 //! writes (a fence): while the run holds a named lock on the node, they refuse such a write with error 1205. A run that stops
 //! or dies lets go of the lock, so a fence never outlives it; the record goes on.
 
+use std::collections::BTreeSet;
+
 use sha2::{Digest, Sha256};
 
 use super::merge::{Granted, merge_fences};
@@ -39,10 +41,14 @@ impl Watch {
 pub(crate) fn attach_watches(analyses: &[Analysis], planned: &mut [PlannedStatement], situation: &Situation<'_>) {
     let all =
         analyses.iter().flat_map(|analysis| analysis.backfill.watches.iter().map(move |wanted| (analysis, wanted)));
+    let with_held_key = BTreeSet::from_iter(all.clone().flat_map(|(_, wanted)| wanted.statements_with_held_key()));
     let mut granted = Vec::<Granted>::new();
     for (number, (analysis, wanted)) in all.enumerate() {
         let Some(within) = planned.get_mut(wanted.from - 1..wanted.until) else { continue };
-        if within.last().is_none_or(|last| last.method() == Method::Refuse) {
+        let is_for_key = wanted.purpose == Purpose::Key { loses_source: false };
+        if within.last().is_none_or(|last| last.method() == Method::Refuse)
+            || is_for_key && with_held_key.contains(&(&wanted.table, wanted.from))
+        {
             continue;
         }
         if wanted.is_needless(within, &granted, situation) {
@@ -54,16 +60,13 @@ pub(crate) fn attach_watches(analyses: &[Analysis], planned: &mut [PlannedStatem
         }
     }
     drop_covered_replays(&mut granted);
-    let replays = granted.iter().filter_map(|it| it.wanted.replay.as_ref()).filter(|it| it.replay.needs_check());
-    let replayed = Vec::from_iter(replays.flat_map(|it| it.statements.clone()));
     let checked = granted.iter().filter(|it| it.is_recomputed()).map(|it| (it.wanted.table.clone(), it.wanted.until));
     let checked = Vec::from_iter(checked);
     for watch in merge_fences(granted, planned) {
-        // A stopped run blocks no writes, so each fence records them. But the replay of a statement has its own records of changed
-        // keys, its check finds what a cascade has changed, and the row check before NOT NULL finds a NULL.
+        // A stopped run blocks no writes, so each fence records them. But the check of a replay finds what a cascade has
+        // changed, and the row check before NOT NULL finds a NULL.
         let records = match &watch.wanted.purpose {
             Purpose::Cascade { into } => !checked.contains(&(into.clone(), watch.wanted.until)),
-            Purpose::Key { loses_source: false } => !replayed.contains(&watch.wanted.from),
             Purpose::NotNull { .. } => watch.wanted.replays(),
             _ => true,
         };
@@ -164,6 +167,16 @@ impl WantedWatch {
         has_work.then_some(Granted { wanted, number, dialect: analysis.dialect, is_fenced, removals: Vec::new() })
     }
 
+    /// The statements whose chunks need no fence on the key of this watch's table: it replays a moved row, or rejects the move.
+    fn statements_with_held_key(&self) -> impl Iterator<Item = (&TableName, usize)> {
+        let statements = match (&self.replay, &self.purpose) {
+            (Some(replayed), _) if replayed.replay.needs_check() => replayed.statements.clone(),
+            (None, Purpose::Source { .. } | Purpose::Target { .. }) => (self.from..=self.until).collect(),
+            _ => Vec::new(),
+        };
+        statements.into_iter().map(|statement| (&self.table, statement))
+    }
+
     fn can_watch_copies(&self, copies: &TableName, within: &[PlannedStatement]) -> bool {
         copies.database == self.table.database && !within.iter().any(|one| is_copied(one, copies))
     }
@@ -190,12 +203,19 @@ impl WantedWatch {
                 let Watch { name, table, triggers, .. } = self.watch(number, None, None);
                 rows.key_fence = Some(KeyFence { name, table, triggers });
             }
-            Purpose::Chunks => {
+            Purpose::Key { loses_source: false } | Purpose::Chunks => {
                 rows.needs_fence = true;
                 rows.standby_fence.extend(is_possible.then(|| self.table.clone()));
             }
-            Purpose::Cascade { ref into } if rows.standby_fence.contains(into) && !self.is_narrow() => {
-                rows.standby_fence.extend((!rows.standby_fence.contains(&self.table)).then(|| self.table.clone()));
+            Purpose::Cascade { ref into } => {
+                // The fence on a key would not see the cascade, so the table gets a complete one.
+                if rows.key_fence.take_if(|fence| fence.table == *into).is_some() {
+                    rows.needs_fence = true;
+                    rows.standby_fence.push(into.clone());
+                }
+                if rows.standby_fence.contains(into) && !rows.standby_fence.contains(&self.table) {
+                    rows.standby_fence.push(self.table.clone());
+                }
             }
             _ => {}
         }

@@ -130,7 +130,8 @@ pub(crate) async fn with_progress(cx: &mut Context<'_>, statements: &[&PlannedSt
 #[derive(Default)]
 struct Attempts {
     retries: Retries,
-    was_too_large: bool,
+    /// The statement is not tried whole, or not again.
+    takes_chunks: bool,
     /// Why the statement must not run in chunks after all.
     objection: Option<String>,
 }
@@ -160,7 +161,7 @@ async fn run_as_planned(cx: &mut Context<'_>, statements: &[&PlannedStatement]) 
     };
     let divisible = divided.rows().filter(|rows| (statements.len() == 1 || rows.archives) && rows.parts.is_some());
     let commits_itself = statements.iter().filter_map(|one| one.rows()).any(RowWork::commits_itself);
-    let mut attempts = Attempts { was_too_large: cx.request.was_too_large, ..Attempts::default() };
+    let mut attempts = Attempts { takes_chunks: cx.request.takes_chunks, ..Attempts::default() };
     let (mut open, count) = loop {
         let mut open = MigrationSession::take(cx).await?;
         let mark = marks.read(&mut open.session).await?;
@@ -211,7 +212,7 @@ async fn run_as_planned(cx: &mut Context<'_>, statements: &[&PlannedStatement]) 
                 Ok(Err(too_large)) if !may_be_chunked => Err(too_large.into_error(why_whole)),
                 _ => {
                     open.session.close().await;
-                    attempts.was_too_large = true;
+                    attempts.takes_chunks = true;
                     continue;
                 }
             },
@@ -275,14 +276,14 @@ async fn scope_if_chunked<'a>(
     attempts: &mut Attempts,
 ) -> Result<Option<Scope<'a>>, ClusterError> {
     let is_planned = statement.is_decided_by(ReasonCode::InChunks);
-    let Some(parts) = rows.parts.as_ref().filter(|_| rows.chunks_freely() || is_planned || attempts.was_too_large)
+    let Some(parts) = rows.parts.as_ref().filter(|_| rows.chunks_freely() || is_planned || attempts.takes_chunks)
     else {
         return Ok(None);
     };
     open.run_steps_before(cx.pass, statement).await?;
     let scope = Box::pin(Scope::of(&mut cx.nodes, cx.plan, open, (statement, copied_first), parts)).await?;
     let may_run_whole =
-        attempts.retries.count() < UNCHUNKED_ATTEMPTS && !attempts.was_too_large && scope.fits_one_write_set();
+        attempts.retries.count() < UNCHUNKED_ATTEMPTS && !attempts.takes_chunks && scope.fits_one_write_set();
     if may_run_whole
         && !(rows.chunks_freely() && Box::pin(scope.should_chunk_for_clients(&mut cx.nodes, &cx.watcher, open)).await?)
     {
@@ -452,10 +453,11 @@ fn report_started(reporter: &Reporter<'_>, node: &str, statement: &PlannedStatem
 }
 
 /// Whether a statement that runs whole keeps the server's isolation level, as in the plain client. Without gap locks an UPDATE misses
-/// a row that a client moves behind it, and only for an online shape does that count as a new row.
+/// a row that a client moves behind it, and that counts as a new row only where its chunks would need no fence.
 fn must_lock_gaps(statement: &PlannedStatement, dialect: Dialect) -> bool {
     let is_update = Head::read(&statement.execute, dialect).is_some_and(|head| head.verb == Verb::Update);
-    is_update && statement.rows().is_some_and(|rows| rows.needs_fence || rows.parts.is_none())
+    is_update
+        && statement.rows().is_some_and(|rows| rows.needs_fence || rows.key_fence.is_some() || rows.parts.is_none())
 }
 
 /// The SQL that begins a transaction with `start`. A single statement runs in READ COMMITTED unless the migration sets an isolation level.

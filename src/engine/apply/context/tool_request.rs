@@ -151,7 +151,7 @@ pub(crate) struct ToolRequest {
     /// The row change has committed chunks, which a second start must not repeat. This overrides `takes_errors`.
     pub(crate) is_half_way: bool,
     /// The row change is not tried whole: the client's session has counted too many rows, or only chunks can tell its values from those of clients.
-    pub(crate) was_too_large: bool,
+    pub(crate) takes_chunks: bool,
     /// The SET that copies the client's user variables into the run's session, which executes the client's DML.
     pub(crate) values: Option<String>,
     /// Receives the result of the row change, to be passed on to the client's session.

@@ -1,5 +1,5 @@
-//! The fences that a row change gets only if the run needs them, although the plan expects it to pass as one transaction: on a
-//! natural key, or on all tables of a statement whose chunks are exact only behind a fence.
+//! The fences that a row change gets only if the run needs them, although the plan expects it to pass as one transaction: on the
+//! primary key, or on all tables of a statement whose chunks are exact only behind a fence.
 
 use crate::cluster::ClusterError;
 use crate::engine::apply::context::Context;
