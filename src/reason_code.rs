@@ -1,99 +1,274 @@
-//! The codes that one part of the program gives and another one decides by. Users and stored plans have their spellings, so those stay.
+//! The table of all notes and warnings. Each has a code, and the table says what follows from it for the user.
+//!
+//! Users and stored plans have the spellings, so those stay. A new note does not compile until it has a row here.
+
+/// What follows from a note.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Consequence {
+    /// It explains a judgement, a choice or a refusal. Only the plan shows it.
+    Explanation,
+    /// Information, or an error that clients can retry. A run says it once.
+    Notice,
+    /// Damage by our own doing: a lost or wrong write, a lost node, a hang, a stall, a wrong replica or backup, a leak. The plan takes a
+    /// method without it, or the run asks.
+    Harm,
+    /// The plain client suffers it too, and no run can prevent it. `docs/concepts/guarantees.md` lists exactly these.
+    BeyondReach,
+}
 
 macro_rules! reason_codes {
-    ($($(#[$doc:meta])* $name:ident $spelling:literal,)*) => {
-        /// A reason that a decision rests on. A plan holds its codes as texts, because most only explain, and each release has its own.
+    ($($consequence:ident { $($(#[$doc:meta])* $name:ident $spelling:literal $(accepted as $accepted:literal)?,)* })*) => {
+        /// The code of a note. A plan holds its codes as texts, because each release has its own.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum ReasonCode {
-            $($(#[$doc])* $name,)*
+            $($($(#[$doc])* $name,)*)*
         }
 
         impl ReasonCode {
+            #[cfg(test)]
+            pub(crate) const ALL: &[Self] = &[$($(Self::$name,)*)*];
+
             pub const fn as_str(self) -> &'static str {
                 match self {
-                    $(Self::$name => $spelling,)*
+                    $($(Self::$name => $spelling,)*)*
                 }
             }
 
             pub(crate) fn parse(spelling: &str) -> Option<Self> {
-                [$(Self::$name,)*].into_iter().find(|code| code.as_str() == spelling)
+                match spelling {
+                    $($($spelling => Some(Self::$name),)*)*
+                    _ => None,
+                }
+            }
+
+            pub(crate) const fn consequence(self) -> Consequence {
+                match self {
+                    $($(Self::$name)|* => Consequence::$consequence,)*
+                }
+            }
+
+            /// What a user types after `--accept` to take this harm.
+            pub(crate) const fn accept_code(self) -> &'static str {
+                match self {
+                    $($($(Self::$name => $accepted,)?)*)*
+                    _ => self.as_str(),
+                }
             }
         }
     };
 }
 
 reason_codes! {
-    // Why the server would refuse a statement.
-    DoesNotFit "does-not-fit",
-    NotInVersion "not-in-version",
-    RefusedByServer "refused-by-server",
-    ReservedWord "reserved-word",
-    SequenceCache "sequence-cache",
-    Syntax "syntax",
+    Explanation {
+        // Why the server would refuse a statement.
+        DoesNotFit "does-not-fit",
+        HistoryRefused "history-refused",
+        NotInVersion "not-in-version",
+        QueryRefused "query-refused",
+        RefusedByServer "refused-by-server",
+        ReservedWord "reserved-word",
+        SequenceCache "sequence-cache",
+        Syntax "syntax",
+        TablespaceDiscarded "tablespace-discarded",
+        WsrepMode "wsrep-mode",
+        ZeroDate "zero-date",
 
-    // Why a statement costs what it does.
-    DemandsCopy "demands-copy",
-    /// The table is rebuilt only because the statement names the format that it has already.
-    FormatAsBefore "format-as-before",
-    InstantBlocked "instant-blocked",
-    InstantCompressed "instant-compressed",
-    InstantFulltext "instant-fulltext",
-    InstantIndexedVirtual "instant-indexed-virtual",
-    MissingFact "missing-fact",
-    NotNull "not-null",
+        // What the server does, and why a statement costs what it does.
+        AlgorithmIgnored "algorithm-ignored",
+        CopiesRows "copies-rows",
+        Copy "copy",
+        DemandsCopy "demands-copy",
+        DescIgnored "desc-ignored",
+        DestroysRows "destroys-rows",
+        /// The table is rebuilt only because the statement names the format that it has already.
+        FormatAsBefore "format-as-before",
+        IndexBuild "index-build",
+        InstantBlocked "instant-blocked",
+        InstantCompressed "instant-compressed",
+        InstantFulltext "instant-fulltext",
+        InstantIndexedVirtual "instant-indexed-virtual",
+        LockCostsACopy "lock-costs-a-copy",
+        MetadataOnly "metadata-only",
+        MissingFact "missing-fact",
+        NewObject "new-object",
+        NoTableData "no-table-data",
+        NotNull "not-null",
+        OnlineInToi "online-in-toi",
+        PartitionCopy "partition-copy",
+        PartitionPack "partition-pack",
+        PartitionRecreate "partition-recreate",
+        ReadsOnly "reads-only",
+        ReadsRows "reads-rows",
+        Rebuild "rebuild",
+        RowsLeave "rows-leave",
+        ServerDiffers "server-differs",
+        WaitIgnored "wait-ignored",
 
-    // Why a method is chosen or ruled out.
-    /// The statements share one swap, so that a key stays in force.
-    ChangedTogether "changed-together",
-    InChunks "rows-in-parts",
-    /// A row change of many rows runs as one transaction, which can lose against clients.
-    NotChunked "rows-not-chunked",
-    /// The result depends on a time zone that the other nodes would not get.
-    OwnTimeZone "own-time-zone",
-    RollConditionsOpen "roll-conditions-open",
-    RollGuarded "roll-guarded",
-    /// Each node would compute values of its own, by any method that runs the statement on all of them.
-    RowsDiffer "rows-differ",
-    /// The nodes would compute the same values in TOI, but not one after the other.
-    RowsDifferInRoll "rows-differ-in-roll",
-    StallUnknown "stall-unknown",
-    SwapBack "swap-back",
+        // What the statement means. `data-loss` needs consent, and the plan shows it by itself.
+        DataLoss "data-loss",
+        DependentsMayFail "dependents-may-fail",
+        Kept "kept",
+        QueriesUseIt "queries-use-it",
 
-    // What clients will notice.
-    BusyTable "busy-table",
-    NoQuietMoment "no-quiet-moment",
-    CannotRoll "cannot-roll",
-    CollationLost "collation-lost",
-    ClusterHang "cluster-hang",
-    ConnectedTables "connected-tables",
-    IndexesLast "indexes-last",
-    SendWindow "send-window",
-    DroppedNodeByNode "dropped-node-by-node",
-    DependentsFail "dependents-fail",
-    DropsObject "drops-object",
-    ValuesChange "values-change",
-    DeletesRows "deletes-rows",
-    IdSteps "auto-increment-steps",
-    DefinerMustStay "definer-must-stay",
-    HistogramsLost "histograms-lost",
-    SnapshotIsolation "snapshot-isolation",
-    TimestampsOverwritten "timestamps-overwritten",
-    NameMissing "name-missing",
-    WritesFenced "writes-fenced",
-    BackfillUnchecked "backfill-unchecked",
+        // How it is sent.
+        BackfillReplayed "backfill-replayed",
+        LeftOut "left-out",
+        LockWait "lock-wait",
+        OneCopy "one-copy",
+        OldNotKept "old-not-kept",
+        PurgePaused "purge-paused",
+        RowsInPlace "rows-in-place",
+        SessionOnly "session-only",
+        SkipsWrittenRows "skips-written-rows",
+        TakenApart "taken-apart",
+        TimeLimit "time-limit",
 
-    // Advice for a refused statement.
-    AppendMembers "append-members",
-    /// The advice holds the whole migration for a column of a foreign key.
-    ChangeTogether "change-together",
-    MethodAuto "method-auto",
-    Split "split",
-    ToiInAWindow "toi-in-a-window",
-}
+        // Why a method is chosen or ruled out.
+        AsSaved "as-saved",
+        /// The statements share one swap, so that a key stays in force.
+        ChangedTogether "changed-together",
+        ConnectedTables "connected-tables",
+        CopiedBeside "copied-beside",
+        CopyIsSafer "copy-is-safer",
+        DroppedNodeByNode "dropped-node-by-node",
+        InChunks "rows-in-parts",
+        MethodOverride "method-override",
+        NoGuards "no-guards",
+        NoShadowTable "no-shadow-table",
+        /// The result depends on a time zone that the other nodes would not get.
+        OwnTimeZone "own-time-zone",
+        RollAvoidsHang "roll-avoids-hang",
+        RollConditionsAccepted "roll-conditions-accepted",
+        RollConditionsOpen "roll-conditions-open",
+        RollSafe "roll-safe",
+        /// Each node would compute values of its own, by any method that runs the statement on all of them.
+        RowsDiffer "rows-differ",
+        /// The nodes would compute the same values in TOI, but not one after the other.
+        RowsDifferInRoll "rows-differ-in-roll",
+        RowsMisfit "rows-misfit",
+        StallUnknown "stall-unknown",
+        StallWithinPolicy "stall-within-policy",
+        SwapBack "swap-back",
+        ToiBrief "toi-brief",
+        ToiUnfenced "toi-unfenced",
+        TooFewNodes "too-few-nodes",
+        WayForbidden "way-forbidden",
 
-impl From<ReasonCode> for String {
-    fn from(code: ReasonCode) -> Self {
-        code.as_str().to_owned()
+        // Why a statement is refused, whatever the user accepts.
+        NodesHoldOtherRows "nodes-hold-other-rows",
+        NotCommitted "not-committed",
+        NotDdl "not-ddl",
+        NotFollowed "not-followed",
+        Rollback "rollback",
+        RowsNotReplicated "rows-not-replicated",
+        RowsUnread "rows-unread",
+        SettingNotReplicated "setting-not-replicated",
+        SettingRefused "setting-refused",
+        SeveralStatements "several-statements",
+        TimeZonesDiffer "time-zones-differ",
+
+        // Advice for a refused statement.
+        AcceptConditions "accept-conditions",
+        AppendMembers "append-members",
+        /// The advice holds the whole migration for a column of a foreign key.
+        ChangeTogether "change-together",
+        DeleteInstead "delete-instead",
+        ExpandAndContract "expand-and-contract",
+        MethodAuto "method-auto",
+        RenameNowRemoveLater "rename-now-remove-later",
+        Split "split",
+        ToiInAWindow "toi-in-a-window",
+
+        // What a check could not see, where nothing rests on it, or where the site has answered for good.
+        AnsweredForSite "answered-for-site",
+    }
+    Notice {
+        // Errors and waits that clients meet, and can retry.
+        BusyTable "busy-table",
+        LongTransaction "long-transaction",
+        NameMissing "name-missing",
+        NoQuietMoment "no-quiet-moment",
+        /// A row change of many rows runs as one transaction, which can lose against clients.
+        NotChunked "rows-not-chunked",
+        PoolConnections "pool-connections",
+        RollGuarded "roll-guarded",
+        SnapshotIsolation "snapshot-isolation",
+        TableInUse "table-in-use",
+        WritesFenced "writes-fenced",
+
+        // What the statement does in the plain client too.
+        CollationLost "collation-lost",
+        DefinerMustStay "definer-must-stay",
+        DeletesRows "deletes-rows",
+        DependentsFail "dependents-fail",
+        DependentsHidden "dependents-hidden",
+        DropsObject "drops-object",
+        IdSteps "auto-increment-steps",
+        TimestampsOverwritten "timestamps-overwritten",
+        ValuesChange "values-change",
+
+        // How the run goes.
+        BackfillUnchecked "backfill-unchecked",
+        CannotRoll "cannot-roll",
+        CatchUpTime "catch-up-time",
+        HistogramsLost "histograms-lost",
+        IndexesLast "indexes-last",
+        LogReaders "log-readers",
+        NoRehearsal "no-rehearsal",
+        NodeAway "node-away",
+        Pacing "pacing",
+        SendWindow "send-window",
+        SqlThreadPaused "sql-thread-paused",
+
+        // The site, the account and the files.
+        AppliedBefore "applied-before",
+        ClientsBypass "clients-bypass",
+        LittleDisk "little-disk",
+        MissingFiles "missing-files",
+        PrivilegeMissing "privilege-missing",
+        ServerIdsDiffer "server-ids-differ",
+        TenantsDiffer "tenants-differ",
+        UntestedVersion "untested-version",
+    }
+    Harm {
+        AuditCrash "audit-crash",
+        ClusterHang "cluster-hang",
+        ConversionWindow "conversion-window",
+        CopiedMeanwhile "copied-meanwhile",
+        DiskSpace "disk-space",
+        ForeignKeyGap "foreign-key-gap",
+        InsertIdLost "insert-id-lost",
+        LargeWriteSet "large-write-set",
+        LockReleased "lock-released",
+        NoBalancer "no-balancer",
+        NoRollback "no-rollback",
+        NotInBinlog "not-in-binlog",
+        PurgeStops "purge-stops",
+        ReplicationStops "replication-stops",
+        RollUnsafe "roll-unsafe",
+        RowOrder "row-order" accepted as "values-change",
+        RowsUnchecked "rows-unchecked",
+        SlowCatchUp "slow-catch-up",
+        StallOverPolicy "stall-over-policy" accepted as "write-stall",
+        TemporaryTable "temporary-table",
+        TriggerFails "trigger-fails",
+        UniqueKeyGap "unique-key-gap",
+        WritesRejected "writes-rejected",
+    }
+    BeyondReach {
+        GaleraLosesCommits "galera-loses-commits",
+        CascadeUnseen "cascade-unseen",
+        UnspecifiedValues "unspecified-values",
+        WriteBetweenStatements "write-between-statements",
+        UnreplicatedWrite "unreplicated-write",
+        StaleColumnNames "stale-column-names",
+        CachedStatement "cached-statement",
+        ClientHangs "client-hangs",
+        ServerCrash "server-crash",
+        ForeignDdl "foreign-ddl",
+        ForeignTimeZone "foreign-time-zone",
+        FrozenTool "frozen-tool",
+        JournalUnwritable "journal-unwritable",
     }
 }
 
@@ -145,3 +320,16 @@ pub(crate) const DROPPED_COLUMN_UNUSED: &str = "dropped-column-unused";
 pub(crate) const NEW_COLUMN_UNUSED: &str = "new-column-unused";
 pub(crate) const RENAMED_COLUMN_UNUSED: &str = "renamed-column-unused";
 pub(crate) const UNTESTED_VERSION: &str = "untested-version";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_guarantees_name_exactly_what_is_beyond_our_reach() {
+        let page = include_str!("../docs/concepts/guarantees.md");
+        let named = page.lines().filter_map(|line| line.strip_prefix("| `")?.split('`').next());
+        let beyond = ReasonCode::ALL.iter().filter(|code| code.consequence() == Consequence::BeyondReach);
+        assert_eq!(Vec::from_iter(named), Vec::from_iter(beyond.map(|code| code.as_str())));
+    }
+}

@@ -388,6 +388,14 @@ fn the_seven_base_packages_are_in_use() {
     }
 }
 
+/// Whether a note only warns is decided by the table in `reason_code.rs`. The checks of an upgrade have their own rule.
+#[test]
+fn no_check_warns_past_the_table_of_notes() {
+    let files = ["engine", "plan", "run"].into_iter().flat_map(code).filter(|(file, _)| !file.contains("upgrade"));
+    let warning = files.filter(|(_, text)| text.replace("<= Verdict::Warned", "").contains("Verdict::Warned"));
+    assert_eq!(Vec::from_iter(warning.map(|(file, _)| file)), ["src/plan/check/mod.rs"]);
+}
+
 #[test]
 fn exceptions_are_in_use() {
     for (file, what, why) in EXCEPTIONS {

@@ -42,3 +42,16 @@ fn warning(code: &str) -> String {
     };
     format!("warning: `--accept {}` is an unknown code, and has no effect. {tip}", one_line(code))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::reason_code::{Consequence, ReasonCode};
+
+    #[test]
+    fn each_harm_can_be_accepted() {
+        for harm in ReasonCode::ALL.iter().filter(|code| code.consequence() == Consequence::Harm) {
+            assert!(CODES.contains(&harm.accept_code()), "{harm:?}");
+        }
+    }
+}

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::reason_code::ReasonCode;
+use crate::reason_code::{Consequence, ReasonCode};
 use crate::sql::Span;
 
 /// What the server does when it is left to itself, cheapest first.
@@ -98,8 +98,17 @@ pub struct Reason {
 
 impl Reason {
     /// A reason by its code, which programs rely on, and its text for people.
-    pub(crate) fn new(code: impl Into<String>, text: impl Into<String>) -> Self {
+    pub(crate) fn new(code: ReasonCode, text: impl Into<String>) -> Self {
+        Self::of_statement(code.as_str(), text)
+    }
+
+    /// What a statement means on a server, by whichever client it is sent. Tables of rules hold these codes, and none is a harm of ours.
+    pub(crate) fn of_statement(code: impl Into<String>, text: impl Into<String>) -> Self {
         Self { code: code.into(), text: text.into() }
+    }
+
+    pub(crate) fn consequence(&self) -> Consequence {
+        ReasonCode::parse(&self.code).map_or(Consequence::Explanation, ReasonCode::consequence)
     }
 
     pub(crate) fn is(&self, code: ReasonCode) -> bool {

@@ -46,13 +46,15 @@ pub(crate) fn warn_in(plan: &mut Plan, before: &Catalog, config: &LintConfig) {
             }
         }
         let text = format!("{} {}", finding.message, finding.help.unwrap_or_default());
-        plan.statements[*at].reasons.push(Reason::new(format!("{CODE_PREFIX}{}", finding.rule), text.trim_end()));
+        plan.statements[*at]
+            .reasons
+            .push(Reason::of_statement(format!("{CODE_PREFIX}{}", finding.rule), text.trim_end()));
     }
 }
 
 /// A warning of a server bug that the planner has found itself.
 pub(crate) fn server_bug(text: String) -> Reason {
-    Reason::new(format!("{CODE_PREFIX}{SERVER_BUG}"), text)
+    Reason::of_statement(format!("{CODE_PREFIX}{SERVER_BUG}"), text)
 }
 
 /// The plan as one file, so that a later statement can make up for an earlier one. With it comes each statement's offset there,

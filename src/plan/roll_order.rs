@@ -1,8 +1,9 @@
 //! Which node the clients write to, and what follows for a roll: the order of the nodes, and what a person must know before it.
 
-use super::check::{Finding, NO_BALANCER, Verdict};
+use super::check::{Finding, Verdict};
 use super::facts::{NodeObservation, seen_node, seen_nodes};
 use super::{AfterDrainTimeout, Override, Plan, Writer};
+use crate::reason_code::ReasonCode;
 
 /// How a load balancer chooses the one node that takes writes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -39,9 +40,9 @@ pub(crate) fn roll_order(nodes: &[NodeObservation], writer: Option<&Writer>) -> 
 }
 
 /// The advice for pooled connections that do not leave a drained node.
-pub(crate) const POOL_ADVICE: &str = "For a roll, let the pool renew its connections within `drain_timeout` (HikariCP: \
-    maxLifetime=45000). Or set move_pools = true under [policy], which closes each between two transactions; requests then \
-    fail unless the pool tests before every use (HikariCP: -Dcom.zaxxer.hikari.aliveBypassWindowMs=0).";
+pub(crate) const POOL_ADVICE: &str = "For a roll, let the pool renew its connections within `drain_timeout`. Or set \
+    move_pools = true under [policy], which closes each between two transactions; requests then fail unless the pool tests \
+    before every use (docs/deploy/connections.md).";
 
 /// The advice for sessions that ProxySQL keeps on a drained node.
 pub(crate) const PINNED_SESSION_ADVICE: &str = "By default ProxySQL pins a session that reads @@ variables, as Connector/J does: \
@@ -77,9 +78,10 @@ pub(crate) fn staying_clients_finding(
         None => ("pools", nodes.join(", ")),
     };
     let is_forced = plan.wanted == Override::Rsu;
-    let (verdict, saw) = if is_proven {
+    let advice = format!("{advice}{}", if is_forced { " `--method shadow-table` needs no drain." } else { "" });
+    let finding = if is_proven {
         let saw = format!("{count} connection(s) have stayed on {place} for {seconds} s (drain_timeout): {who}.");
-        (Verdict::Failed, format!("{saw} A roll would stop there."))
+        Finding::new(check, Verdict::Failed, format!("{saw} A roll would stop there."), advice)
     } else {
         let then = match plan.policy.after_drain_timeout {
             AfterDrainTimeout::Stop if is_forced => "the run is refused before it begins",
@@ -87,22 +89,26 @@ pub(crate) fn staying_clients_finding(
             _ => "a drain closes them. Until then, transactions on two nodes can conflict (error 1213)",
         };
         let saw = format!("{count} connection(s) on {place} are in use, and may belong to a pool: {who}.");
-        (Verdict::Warned, format!("{saw} If they stay for {seconds} s, {then}."))
+        Finding::note(
+            check,
+            ReasonCode::PoolConnections,
+            format!("{saw} If they stay for {seconds} s, {then}."),
+            advice,
+        )
     };
-    let other_method = if is_forced { " `--method shadow-table` needs no drain." } else { "" };
-    Finding { node: writer.cloned(), ..Finding::new(check, verdict, saw, format!("{advice}{other_method}")) }
+    Finding { node: writer.cloned(), ..finding }
 }
 
 /// The finding for clients that bypass every configured balancer. `write`: they are active, and the node has no other clients.
 pub(crate) fn bypass_finding(plan: &Plan, node: &str, (count, who): (u64, &str), write: bool) -> Finding {
-    let verdict = if write && !plan.accepts(NO_BALANCER) { Verdict::Failed } else { Verdict::Warned };
     let saw = format!(
         "{count} client connection(s) of node {node} bypass every configured load balancer, so a drain does not keep them \
          away. Its clients are {who}."
     );
-    let advice = "Add their balancer as a [[balancer]], or name the users in [policy] ignore_users. If you move them yourself, \
-                  add --accept no-balancer.";
-    Finding { node: Some(node.to_owned()), ..Finding::new(BYPASS_CHECK, verdict, saw, advice) }
+    let advice =
+        "Add their balancer as a [[balancer]], name the users in [policy] ignore_users, or move them yourself.";
+    let code = if write { ReasonCode::NoBalancer } else { ReasonCode::ClientsBypass };
+    Finding::harm(BYPASS_CHECK, plan, code, saw, advice).on(node)
 }
 
 #[cfg(test)]

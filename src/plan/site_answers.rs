@@ -1,10 +1,8 @@
 //! The questions about a site that the servers may be unable to answer. `accept` in `[policy]` answers each once and for all.
 
-use super::check::{Finding, REPLICATION_STOPS, Verdict};
-use super::{LOCK_RELEASED, Plan, Policy};
-
-/// The `--accept` code for triggers on a table whose clients draw numbers by `LAST_INSERT_ID(expr)`.
-pub(crate) const INSERT_ID_LOST: &str = "insert-id-lost";
+use super::check::{Finding, Verdict};
+use super::{Plan, Policy};
+use crate::reason_code::ReasonCode;
 
 /// What only the people of a site may know.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -12,17 +10,20 @@ pub(crate) enum SiteQuestion {
     InsertIds,
     NamedLocks,
     Replicas,
+    DiskSpace,
 }
 
 impl SiteQuestion {
-    pub(crate) const ALL: [Self; 3] = [Self::InsertIds, Self::NamedLocks, Self::Replicas];
+    pub(crate) const ALL: [Self; 4] = [Self::InsertIds, Self::NamedLocks, Self::Replicas, Self::DiskSpace];
 
     pub(crate) const fn code(self) -> &'static str {
-        match self {
-            Self::InsertIds => INSERT_ID_LOST,
-            Self::NamedLocks => LOCK_RELEASED,
-            Self::Replicas => REPLICATION_STOPS,
-        }
+        let harm = match self {
+            Self::InsertIds => ReasonCode::InsertIdLost,
+            Self::NamedLocks => ReasonCode::LockReleased,
+            Self::Replicas => ReasonCode::ReplicationStops,
+            Self::DiskSpace => ReasonCode::DiskSpace,
+        };
+        harm.accept_code()
     }
 
     /// What the answer states.
@@ -31,6 +32,7 @@ impl SiteQuestion {
             Self::InsertIds => "no application draws numbers by LAST_INSERT_ID(expr)",
             Self::NamedLocks => "no application relies on GET_LOCK",
             Self::Replicas => "such replicas have no filters or parallel threads, and give no dumps during a run",
+            Self::DiskSpace => "each node has room for three times the largest table",
         }
     }
 

@@ -167,7 +167,7 @@ pub(super) fn details(plan: &Plan, folded: &Plan, findings: &[Finding], detail: 
 fn harms(plan: &Plan) -> Vec<Finding> {
     let (mut distinct, mut indexes) = (Vec::new(), HashMap::<&str, Vec<usize>>::new());
     for statement in &plan.statements {
-        for harm in warnings::harms(statement) {
+        for harm in warnings::lasting_effects(statement) {
             let known = indexes.entry(&harm.text).or_default();
             if known.is_empty() {
                 distinct.push(harm);
@@ -498,7 +498,7 @@ fn write_explanation(page: &mut String, statement: &PlannedStatement, style: Sty
         }
     }
     // Losses and warnings have places of their own.
-    for reason in reasons(statement).filter(|reason| reason.code != DATA_LOSS && !warnings::is_harm(&reason.code)) {
+    for reason in reasons(statement).filter(|reason| reason.code != DATA_LOSS && !warnings::is_lasting(&reason.code)) {
         item(page, style, "why", &reason.code, &reason.text);
     }
     let mixes = match statement.method() {
@@ -584,7 +584,7 @@ pub fn findings<'a>(findings: impl IntoIterator<Item = &'a Finding>, style: Styl
         let label = match finding.verdict {
             Verdict::Failed => style.bad("failed"),
             Verdict::Unseen => style.bad("unseen"),
-            _ if warnings::is_harm(&finding.check) => style.bad("warning"),
+            _ if warnings::is_lasting(&finding.check) => style.bad("warning"),
             _ => style.warn("note"),
         };
         let text = printable(&format!("{} {} [{}]", finding.saw, finding.advice, finding.check)).into_owned();
@@ -628,7 +628,7 @@ fn revertibility_line(plan: &Plan) -> String {
 }
 
 /// Whether the run will send DDL to each node, which IST does not bring. It drops any large table so, if all nodes are there.
-pub(crate) fn warns_of_sst(plan: &Plan) -> bool {
+fn warns_of_sst(plan: &Plan) -> bool {
     let drops_large_table = |it: &PlannedStatement| {
         matches!(it.effect.kind, ddl::ast::Kind::DropTable | ddl::ast::Kind::TruncateTable)
             && it.estimate.bytes > Some(SMALL_FILE_BYTES)

@@ -9,53 +9,37 @@ use crate::groups::grouped;
 use crate::lint::in_plan::CODE_PREFIX;
 use crate::plan::check::{Finding, Verdict};
 use crate::plan::{Plan, PlannedStatement};
-use crate::reason_code::ReasonCode;
+use crate::reason_code::{Consequence, ReasonCode};
 
 /// How many entries of one kind a screen lists, before it only counts them.
 pub(crate) const MOST_ALIKE: usize = 5;
 
-const NOTICED_BY_CLIENTS: &[ReasonCode] = &[
-    ReasonCode::BusyTable,
-    ReasonCode::NoQuietMoment,
-    ReasonCode::WritesFenced,
-    ReasonCode::BackfillUnchecked,
-    ReasonCode::IdSteps,
-    ReasonCode::NameMissing,
-    ReasonCode::RollGuarded,
-    ReasonCode::DeletesRows,
-    ReasonCode::NotChunked,
-    ReasonCode::DependentsFail,
-    ReasonCode::DropsObject,
-    ReasonCode::ValuesChange,
-    ReasonCode::IndexesLast,
-    ReasonCode::SendWindow,
-    ReasonCode::CannotRoll,
-    ReasonCode::CollationLost,
-    ReasonCode::ClusterHang,
-    ReasonCode::DefinerMustStay,
-    ReasonCode::HistogramsLost,
-    ReasonCode::SnapshotIsolation,
-];
-
 /// What a statement does to the application for good, although it succeeds.
-pub(crate) fn harms(statement: &PlannedStatement) -> impl Iterator<Item = &Reason> {
-    statement.reasons.iter().filter(|reason| is_harm(&reason.code))
+pub(crate) fn lasting_effects(statement: &PlannedStatement) -> impl Iterator<Item = &Reason> {
+    statement.reasons.iter().filter(|reason| is_lasting(&reason.code))
 }
 
-pub(super) fn is_harm(code: &str) -> bool {
+pub(super) fn is_lasting(code: &str) -> bool {
     code.starts_with(CODE_PREFIX) || code == ReasonCode::TimestampsOverwritten.as_str()
 }
 
 /// What clients can notice of a statement.
 pub(super) fn noticed_by_clients(statement: &PlannedStatement) -> impl Iterator<Item = &Reason> {
-    statement.reasons.iter().filter(|reason| reason.is_any(NOTICED_BY_CLIENTS))
+    statement.reasons.iter().filter(|reason| match reason.consequence() {
+        Consequence::Explanation => false,
+        Consequence::Notice | Consequence::BeyondReach => !is_lasting(&reason.code),
+        // Otherwise it is why the statement is refused, or why it has another method.
+        Consequence::Harm => !statement.decided_by.contains(&reason.code),
+    })
 }
 
 /// The notes on a plan's statements, each once.
 pub(crate) fn statement_warnings(plan: &Plan) -> Vec<Finding> {
     let mut warnings: Vec<Finding> = Vec::new();
-    for reason in
-        files::fold_tenants(&plan.shown()).statements.iter().flat_map(|it| harms(it).chain(noticed_by_clients(it)))
+    for reason in files::fold_tenants(&plan.shown())
+        .statements
+        .iter()
+        .flat_map(|it| lasting_effects(it).chain(noticed_by_clients(it)))
     {
         if warnings.iter().all(|known| known.saw != reason.text) {
             warnings.push(Finding::new(&reason.code, Verdict::Warned, reason.text.clone(), ""));

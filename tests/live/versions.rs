@@ -146,7 +146,7 @@ async fn purge_is_paused_during_toi() -> Result<(), Error> {
         assert!(!said.contains("Purge has stopped"), "{said}");
         // A swap would wait for the snapshot.
         dump.query_drop("COMMIT").await.unwrap();
-        assert_eq!(said.contains("MDEV-41450"), pauses_purge, "{said}");
+        assert!(!said.contains("MDEV-41450"), "{said}");
         for (node, before) in sandbox.nodes().iter().zip(before) {
             assert_eq!(pauses(node) > before, pauses_purge, "{sql}: {said}");
         }

@@ -138,11 +138,6 @@ impl RunView {
         self.is_closed |= written.is_err_and(is_closed) && !ignores_hangup();
     }
 
-    /// The plan has said this, so the run does not repeat it.
-    pub(crate) fn skip_hint(&mut self, text: &str) {
-        self.hints.insert((None, text.to_owned()));
-    }
-
     /// An event for people: a line, unless the picture shows it.
     fn show(&mut self, event: &Stamped) {
         let is_output = matches!(event.event, Event::Upgrade { event: UpgradeEvent::Output { .. }, .. });
@@ -255,10 +250,12 @@ impl RunView {
             && transactions > 0
             && !self.quiet
         {
-            output::note(&format!(
-                "The nodes aborted {} during the change (error 1213). Their average before it was {usual_per_hour} an hour.",
-                report::count(transactions, "transaction")
-            ));
+            let usually = match usual_per_hour {
+                0 => String::new(),
+                usual => format!(" Without a change they abort about {usual} an hour."),
+            };
+            let aborted = report::count(transactions, "transaction");
+            output::note(&format!("The nodes aborted {aborted} during the change (error 1213).{usually}"));
         }
     }
 

@@ -2,6 +2,7 @@
 
 use crate::ddl::knowledge::{Fact, INSTANT_BLOCKERS, Known, LOCKS, RULES, Rule};
 use crate::ddl::{Algorithm, Lock, Reason};
+use crate::reason_code::ReasonCode;
 use crate::sql::ServerVersion;
 
 pub(super) struct Decision {
@@ -31,7 +32,7 @@ pub(super) fn decide(mut known: Known, version: ServerVersion) -> Decision {
     let mut reasons = vec![headline(algorithm)];
     let mut add = |code: &str, text: &str| {
         if !reasons.iter().any(|reason: &Reason| reason.code == code) {
-            reasons.push(Reason::new(code, text));
+            reasons.push(Reason::of_statement(code, text));
         }
     };
     for rule in RULES
@@ -89,10 +90,10 @@ fn most_expensive(rules: &[Rule<Algorithm>], applies: impl Fn(&Rule<Algorithm>) 
 /// What the algorithm means, as the first reason.
 pub(super) fn headline(algorithm: Algorithm) -> Reason {
     let (code, text) = match algorithm {
-        Algorithm::Instant => ("metadata-only", "Only the definition changes; the server writes no row."),
-        Algorithm::Nocopy => ("index-build", "Only indexes are changed; the rows stay where they are."),
-        Algorithm::Inplace => ("rebuild", "InnoDB rebuilds the table with all its indexes."),
-        Algorithm::Copy => ("copy", "The server makes a new table and copies every row."),
+        Algorithm::Instant => (ReasonCode::MetadataOnly, "Only the definition changes; the server writes no row."),
+        Algorithm::Nocopy => (ReasonCode::IndexBuild, "Only indexes are changed; the rows stay where they are."),
+        Algorithm::Inplace => (ReasonCode::Rebuild, "InnoDB rebuilds the table with all its indexes."),
+        Algorithm::Copy => (ReasonCode::Copy, "The server makes a new table and copies every row."),
     };
     Reason::new(code, text)
 }

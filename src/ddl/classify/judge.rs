@@ -77,7 +77,7 @@ fn judge_server_work(statement: &Statement, text: &str, applied: &Applied, profi
             // The table gets a new identity, as in a rebuild, but no row is moved.
             if operations.iter().any(|operation| matches!(operation, Operation::DiscardTablespace)) {
                 let why = Reason::new(
-                    "tablespace-discarded",
+                    ReasonCode::TablespaceDiscarded,
                     "The server deletes the table's file and gives the table a new identity, as in a rebuild. It moves no row.",
                 );
                 return Judgement {
@@ -192,7 +192,7 @@ fn judge_alter(
         known.exclude(Fact::OnlyRenameOrKeys);
         decision = decide(known, profile.version);
         decision.reasons.push(Reason::new(
-            "lock-costs-a-copy",
+            ReasonCode::LockCostsACopy,
             "The requested LOCK is only possible with a copy of the \
                                                            table. Without it the statement is cheaper.",
         ));
@@ -201,7 +201,7 @@ fn judge_alter(
     if known.holds(Fact::AddsZeroDate) {
         // Measured: with rows the statement fails, and without any it is no more expensive than another column.
         reasons.push(Reason::new(
-            "zero-date",
+            ReasonCode::ZeroDate,
             "The new column has no default, and sql_mode forbids the zero date that existing rows would get: the server takes this only while the table is empty.",
         ));
     }
@@ -219,7 +219,7 @@ fn judge_alter(
         let (written, needed) = (written.keyword(), decision.algorithm.keyword());
         reasons.push(if ignores_algorithm(known, written, profile) {
             Reason::new(
-                "algorithm-ignored",
+                ReasonCode::AlgorithmIgnored,
                 format!("ALGORITHM={written} is asked for, and this server ignores it here: it copies the table anyway."),
             )
         } else {
@@ -386,18 +386,22 @@ fn judge_partition_op(operation: &PartitionOp, text: &str, statement: &Statement
     let mut judgement = plain_judgement(Some(algorithm), moves, text);
     judgement.reasons = vec![match algorithm {
         _ if moves == Moves::Reads => Reason::new(
-            "reads-rows",
+            ReasonCode::ReadsRows,
             "No row is copied, but rows are read one by one, and nothing else is replicated meanwhile.",
         ),
-        _ if moves == Moves::Rows => Reason::new("rebuild", "The partitions that it names may be rebuilt."),
-        Algorithm::Copy => {
-            Reason::new("partition-copy", "The rows of the partitions that it touches are copied, under a lock.")
+        _ if moves == Moves::Rows => Reason::new(ReasonCode::Rebuild, "The partitions that it names may be rebuilt."),
+        Algorithm::Copy => Reason::new(
+            ReasonCode::PartitionCopy,
+            "The rows of the partitions that it touches are copied, under a lock.",
+        ),
+        Algorithm::Inplace => {
+            Reason::new(ReasonCode::PartitionRecreate, "The named partitions are rebuilt; the others stay.")
         }
-        Algorithm::Inplace => Reason::new("partition-recreate", "The named partitions are rebuilt; the others stay."),
-        _ if moves == Moves::Partitions => {
-            Reason::new("partition-pack", "The engine sorts and packs the partitions that it names, under a lock.")
-        }
-        _ => Reason::new("metadata-only", "Partitions come, go or change hands; no row is copied."),
+        _ if moves == Moves::Partitions => Reason::new(
+            ReasonCode::PartitionPack,
+            "The engine sorts and packs the partitions that it names, under a lock.",
+        ),
+        _ => Reason::new(ReasonCode::MetadataOnly, "Partitions come, go or change hands; no row is copied."),
     }];
     if before.is_none() && algorithm == Algorithm::Copy {
         judgement.certain = false;
@@ -430,7 +434,7 @@ fn moved_rows_reason(operation: &PartitionOp, statement: &Statement) -> Option<R
         ),
         _ => return None,
     };
-    Some(Reason::new("rows-leave", text))
+    Some(Reason::new(ReasonCode::RowsLeave, text))
 }
 
 /// OPTIMIZE TABLE, and OPTIMIZE PARTITION of an InnoDB table: mysql_recreate_table() in sql/sql_table.cc.
@@ -447,7 +451,7 @@ fn judge_optimize(statement: &Statement, text: &str, applied: &Applied, profile:
     }
     if table.versioning.is_some() && !profile.keeps_history {
         let why = Reason::new(
-            "history-refused",
+            ReasonCode::HistoryRefused,
             "The table is system-versioned, and with system_versioning_alter_history=ERROR the server does not rebuild it: it reports an error, and nothing is done.",
         );
         return Judgement { reasons: vec![why], ..plain_judgement(Some(Algorithm::Instant), Moves::Nothing, text) };
@@ -476,7 +480,7 @@ fn judge_other_statement(statement: &Statement, text: &str, before: Option<&Tabl
             Body::CreateTable(create) if matches!(create.source, Some(crate::ddl::ast::CreateSource::Query(_))) => (
                 Moves::Rows,
                 Reason::new(
-                    "copies-rows",
+                    ReasonCode::CopiesRows,
                     "The table is filled from a query, as one transaction that is replicated row by row, not in total order isolation.",
                 ),
             ),
@@ -485,26 +489,29 @@ fn judge_other_statement(statement: &Statement, text: &str, before: Option<&Tabl
                 (
                     Moves::Nothing,
                     Reason::new(
-                        "destroys-rows",
+                        ReasonCode::DestroysRows,
                         format!("{which} is dropped with its rows, and a new one takes its place."),
                     ),
                 )
             }
-            _ => (Moves::Nothing, Reason::new("new-object", "A new table holds no rows.")),
+            _ => (Moves::Nothing, Reason::new(ReasonCode::NewObject, "A new table holds no rows.")),
         },
         Kind::DropTable | Kind::TruncateTable | Kind::DropDatabase => (
             Moves::Nothing,
-            Reason::new("destroys-rows", "The server removes the files at once. Only a backup brings the rows back."),
+            Reason::new(
+                ReasonCode::DestroysRows,
+                "The server removes the files at once. Only a backup brings the rows back.",
+            ),
         ),
-        Kind::RenameTable => (Moves::Nothing, Reason::new("metadata-only", "Only names change.")),
+        Kind::RenameTable => (Moves::Nothing, Reason::new(ReasonCode::MetadataOnly, "Only names change.")),
         Kind::AnalyzeTable if !reads_all(statement) => {
-            (Moves::Nothing, Reason::new("reads-only", "Some pages are read and none is written."))
+            (Moves::Nothing, Reason::new(ReasonCode::ReadsOnly, "Some pages are read and none is written."))
         }
         Kind::AnalyzeTable | Kind::CheckTable | Kind::ChecksumTable => {
-            (Moves::Reads, Reason::new("reads-rows", "Every row is read, none is written."))
+            (Moves::Reads, Reason::new(ReasonCode::ReadsRows, "Every row is read, none is written."))
         }
-        Kind::RepairTable => (Moves::Rows, Reason::new("rebuild", "The table may be rebuilt.")),
-        _ => (Moves::Nothing, Reason::new("no-table-data", "It touches no table's rows.")),
+        Kind::RepairTable => (Moves::Rows, Reason::new(ReasonCode::Rebuild, "The table may be rebuilt.")),
+        _ => (Moves::Nothing, Reason::new(ReasonCode::NoTableData, "It touches no table's rows.")),
     };
     Judgement { reasons: vec![why], ..plain_judgement(None, moves, text) }
 }

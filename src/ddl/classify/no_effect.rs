@@ -31,11 +31,11 @@ pub(crate) fn no_effect_reasons(statement: &Statement, before: Option<&Table>, p
         _ => (None, false),
     };
     if wait.is_some() {
-        reasons.push(Reason::new("wait-ignored", "WAIT and NOWAIT do nothing in TOI: transactions that have the table open are aborted at once, and LOCK TABLES is waited for as long as it holds."));
+        reasons.push(Reason::new(ReasonCode::WaitIgnored, "WAIT and NOWAIT do nothing in TOI: transactions that have the table open are aborted at once, and LOCK TABLES is waited for as long as it holds."));
     }
     if online {
         reasons.push(Reason::new(
-            "online-in-toi",
+            ReasonCode::OnlineInToi,
             "ONLINE is LOCK=NONE, which does not shorten the time for which the cluster waits in TOI.",
         ));
     }
@@ -48,7 +48,7 @@ pub(crate) fn no_effect_reasons(statement: &Statement, before: Option<&Table>, p
     let descends = keys.iter().any(|key| key.parts.iter().any(|part| part.descending));
     if descends && !Quirk::DescendingIndexes.is_in(profile.version) {
         reasons.push(Reason::new(
-            "desc-ignored",
+            ReasonCode::DescIgnored,
             format!(
                 "Before {} a key has no order of its own: the server reads DESC, and ignores it.",
                 Quirk::DescendingIndexes.since()

@@ -76,7 +76,7 @@ impl Sides {
         self.restrict_flows(old_to_new, new_to_old);
         let text = text.into();
         if self.seen.insert(format!("never\0{code}\0{text}")) {
-            self.why.push(Reason::new(code, text));
+            self.why.push(Reason::of_statement(code, text));
         }
     }
 

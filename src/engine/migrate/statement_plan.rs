@@ -67,5 +67,7 @@ fn runs_wholly_in_toi(plan: &Plan) -> bool {
 /// The warnings of a plan. Nobody sees the plan itself.
 pub(super) fn warnings_of(plan: &Plan, findings: &[Finding]) -> Vec<Reason> {
     let all = warnings::check_warnings(findings).into_iter().chain(warnings::statement_warnings(plan));
-    all.map(|Finding { check, saw, advice, .. }| Reason::new(check, format!("{saw} {advice}").trim_end())).collect()
+    let reason =
+        |it: Finding| Reason { code: it.check, text: format!("{} {}", it.saw, it.advice).trim_end().to_owned() };
+    all.map(reason).collect()
 }

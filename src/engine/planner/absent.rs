@@ -13,9 +13,11 @@ use std::time::Duration;
 use crate::cluster::{ClusterError, Connector, Session, quote_name};
 use crate::config::Settings;
 use crate::ddl::ast::Kind;
-use crate::engine::runtime::away::{self, ONLY_BY_SST};
+use crate::engine::runtime::away;
 use crate::plan::Plan;
 use crate::plan::check::{Finding, Verdict};
+use crate::plan::setup_notes::ONLY_BY_SST;
+use crate::reason_code::ReasonCode;
 
 const CHECK: &str = "away";
 /// How long the balancers may take to answer. The barrier protects a node also if nobody knew of it.
@@ -105,7 +107,7 @@ fn former_members(latest_first: Vec<PastRun>, members: &[String]) -> Vec<String>
 /// What the nodes that are away mean for a plan.
 pub(super) fn finding(plan: &Plan) -> Option<Finding> {
     let all = [&plan.away[..], &plan.without].concat().join(", ");
-    let warning = |saw: String, advice: &str| Finding::new(CHECK, Verdict::Warned, saw, advice);
+    let warning = |saw: String, advice: &str| Finding::note(CHECK, ReasonCode::NodeAway, saw, advice);
     Some(match plan.runs_node_by_node() {
         false if all.is_empty() => return None,
         false => warning(format!("Out of the cluster: {all}. IST brings this change when the node returns."), ""),

@@ -8,8 +8,8 @@ use crate::config::{BalancerKind, Settings};
 use crate::ddl::Writes;
 use crate::ddl::model::{Catalog, Visibility};
 use crate::engine::usage::digests;
-use crate::plan::check::{Finding, Verdict};
-use crate::plan::site_answers::{INSERT_ID_LOST, SiteQuestion};
+use crate::plan::check::Finding;
+use crate::plan::site_answers::SiteQuestion;
 use crate::plan::{Plan, is_rejected_write};
 use crate::reason_code::ReasonCode;
 use crate::sql::{Dialect, TableName, tokens};
@@ -43,7 +43,7 @@ pub(super) async fn lost_insert_id(
     };
     let saw = format!("{saw} Seen lately: `{}`.", query_for_display(&query.text, dialect));
     let advice = "Such a client must ask by SELECT LAST_INSERT_ID(), which stays right.";
-    Some(Finding::harm("insert-id", plan, INSERT_ID_LOST, saw, advice))
+    Some(Finding::harm("insert-id", plan, ReasonCode::InsertIdLost, saw, advice))
 }
 
 /// A table without a key has its rows in the order of their insertion, and the server numbers them so. A copy cannot read that order.
@@ -54,7 +54,7 @@ pub(super) fn lost_row_order(plan: &Plan) -> Option<Finding> {
         "The copy numbers the rows of {table} along an index. The plain statement numbers them in the order of their insertion."
     );
     let advice = "If that order matters, use `--method toi`, which stalls all writes.";
-    Some(Finding::harm("row-order", plan, ReasonCode::ValuesChange.as_str(), saw, advice))
+    Some(Finding::harm("row-order", plan, ReasonCode::RowOrder, saw, advice))
 }
 
 fn sets_insert_id(sql: &str, dialect: Dialect) -> bool {
@@ -88,7 +88,7 @@ pub(super) fn stale_column_names(settings: &Settings, known: &KnownTables) -> Op
     );
     let advice = "If clients prepare such queries, renew ProxySQL's pool right after the run, for example by setting \
                   mysql-connection_max_age_ms to 1000 for a moment.";
-    Some(Finding::new("prepared-statements", Verdict::Warned, saw, advice))
+    Some(Finding::note("prepared-statements", ReasonCode::StaleColumnNames, saw, advice))
 }
 
 /// The first few names.

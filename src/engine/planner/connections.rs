@@ -12,6 +12,7 @@ use crate::plan::check::has_privilege;
 use crate::plan::facts::{NodeFacts, NodeObservation, TableName, seen_nodes};
 use crate::plan::{Analysis, Hang, Level, Method, Named, Plan, SWAP_BACK_TABLE_PREFIX};
 use crate::quirk::Quirk;
+use crate::reason_code::ReasonCode;
 
 /// Reads the graph from the first node that answers, if a statement needs it. An error is left to the run, which reads
 /// the same.
@@ -102,7 +103,7 @@ pub(super) async fn rule_out_hanging_methods(
         if let (true, Some(writer), None) =
             (planned.rolls_in_service(), connections.trigger_writers.first(), &connections.hang)
         {
-            let reason = Reason::new(CLUSTER_HANG, conversion_hang_warning(writer));
+            let reason = Reason::new(ReasonCode::ClusterHang, conversion_hang_warning(writer));
             connections.hang = Some(Hang { method: planned.method(), reason, may_roll });
             ruled_out = true;
         }
@@ -113,7 +114,7 @@ pub(super) async fn rule_out_hanging_methods(
         let written = connector.observe(node, async |session| find_table_being_written(session, exposed).await).await;
         let long = exposed.first().filter(|_| planned.outlasts_quiet_time()).map(long_hang_warning);
         if let Some(warning) = written.ok().flatten().as_ref().map(hang_warning).or(long) {
-            let reason = Reason::new(CLUSTER_HANG, warning);
+            let reason = Reason::new(ReasonCode::ClusterHang, warning);
             connections.hang = Some(Hang { method: planned.method(), reason, may_roll });
             ruled_out = true;
         }

@@ -9,6 +9,7 @@ use crate::ddl::{Guard, Reason, rejections};
 use crate::engine::usage::digests;
 use crate::plan::facts::{NodeObservation, TableName, seen_nodes};
 use crate::plan::{Analysis, Level, SchemaSoFar, TableGuards, is_rejected_write, rejecting_table, replicates_by_text};
+use crate::reason_code::ReasonCode;
 use crate::usage::known_columns;
 use crate::usage::query_for_display;
 
@@ -36,7 +37,7 @@ pub(super) async fn why_unguardable(
             let by_text = engine.filter(|engine| seen_nodes(nodes).any(|(_, facts)| replicates_by_text(engine, facts)));
             let lacking = lacking.or(by_text.map(|engine| {
                 Reason::new(
-                    "no-guards",
+                    ReasonCode::NoGuards,
                     format!("Triggers cannot guarantee them while `wsrep_mode` replicates {engine}."),
                 )
             }));
@@ -60,7 +61,7 @@ async fn why_cascades_bypass_guards(
 ) -> Option<Reason> {
     const CASCADING: &str = "SELECT constraint_name FROM information_schema.referential_constraints WHERE constraint_schema = ? \
         AND table_name = ? AND (delete_rule IN ('CASCADE', 'SET NULL') OR update_rule IN ('CASCADE', 'SET NULL')) LIMIT 1";
-    let reason = |text: String| Some(Reason::new("no-guards", text));
+    let reason = |text: String| Some(Reason::new(ReasonCode::NoGuards, text));
     for name in tables {
         let ask = async |session: &mut Session| -> Result<Option<String>, ClusterError> {
             session.query_with(CASCADING, (&name.database, &name.table)).await?.scalar()

@@ -363,8 +363,7 @@ fn decide<'a>(
                 }
             }
             if let Some(finding) = staying.filter(|finding| !findings.contains(finding)) {
-                let verdict = if plan.rolls() { finding.verdict } else { Verdict::Warned };
-                findings.push(Finding { verdict, ..finding });
+                findings.push(if plan.rolls() { finding } else { finding.waived() });
             }
             return Ok(Planned { plan, findings, profile: planning.profile.clone() });
         }

@@ -92,7 +92,7 @@ pub fn readiness(nodes: &[NodeObservation], settings: &Settings) -> Vec<Finding>
         let leaves = CheckInput { leaving: Some(name), ..input };
         let of_a_roll =
             check::run(Stage::BeforeNode, &leaves).into_iter().filter(|finding| finding.check == check::QUORUM);
-        findings.extend(of_a_roll.map(|finding| Finding { verdict: finding.verdict.min(Verdict::Warned), ..finding }));
+        findings.extend(of_a_roll.map(Finding::waived));
     }
     findings.retain(|finding| finding.verdict > Verdict::Limited);
     findings

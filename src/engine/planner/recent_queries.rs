@@ -7,6 +7,7 @@ use crate::ddl::Reason;
 use crate::engine::usage::{Digests, digests, needles};
 use crate::plan::{Analysis, taken};
 use crate::reason_code;
+use crate::reason_code::ReasonCode;
 use crate::usage::known_columns;
 use crate::usage::{Finder, MatchingQuery, Thing, Use, Wanted};
 
@@ -67,7 +68,7 @@ pub(super) async fn annotate(
         let found: Vec<MatchingQuery> = finder.end().into_iter().filter(|found| found.how != Use::All).collect();
         let summary = summary(&found, &digests);
         if *takes && !found.is_empty() {
-            analysis.judgement.reasons.push(Reason::new("queries-use-it", summary.clone()));
+            analysis.judgement.reasons.push(Reason::new(ReasonCode::QueriesUseIt, summary.clone()));
         }
         for condition in &mut analysis.methods.rolling.compatibility.conditions {
             if UNUSED_COLUMN_CODES.contains(&condition.code.as_str()) {

@@ -7,10 +7,11 @@ use crate::ddl::Reason;
 use crate::ddl::model::{Catalog, Table};
 use crate::engine::scratch::rehearsal::{RehearsalResults, run_on_copies};
 use crate::failure::Failure;
-use crate::plan::check::{Finding, Verdict};
+use crate::plan::check::Finding;
 use crate::plan::facts::{TableFacts, TableName};
 use crate::plan::setup_notes::REHEARSE_BY_DRY_RUN;
 use crate::plan::{Analysis, LeftTable};
+use crate::reason_code::ReasonCode;
 use crate::verify::{Definition, Object, ObjectKind};
 
 /// The most rehearsal rounds. Correcting one mispredicted definition can reveal another.
@@ -122,5 +123,5 @@ fn not_rehearsed(error: &ClusterError) -> Finding {
 }
 
 fn finding(saw: &str, advice: &str) -> Finding {
-    Finding::new("twin", Verdict::Warned, saw, advice)
+    Finding::note("twin", ReasonCode::NoRehearsal, saw, advice)
 }

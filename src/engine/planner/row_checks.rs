@@ -216,7 +216,7 @@ fn truncation_reason(guard: &str) -> Reason {
          value on the other nodes. Fix these rows, or use a method that changes all nodes at once. The query that \
          found them: {guard}"
     );
-    Reason::new(MISFIT, text)
+    Reason::new(ReasonCode::RowsMisfit, text)
 }
 
 fn offending_rows_reason(check: &DataCheck, rows: &Rows, wish: &Choices<'_>) -> Reason {
@@ -226,7 +226,7 @@ fn offending_rows_reason(check: &DataCheck, rows: &Rows, wish: &Choices<'_>) -> 
         wish.samples(rows, check.key_columns),
         check.all
     );
-    Reason::new(format!("rows-{}", check.code.as_str()), text)
+    Reason::of_statement(format!("rows-{}", check.code.as_str()), text)
 }
 
 /// The reason for a row check that today's rows cannot answer.
@@ -236,7 +236,7 @@ fn unanswerable_check_reason(check: &DataCheck, why: &str) -> Reason {
          statements before it first and plan the rest then, or add --accept {ROWS_UNCHECKED}.",
         check.what
     );
-    Reason::new(ROWS_UNCHECKED, text)
+    Reason::new(ReasonCode::RowsUnchecked, text)
 }
 
 fn unfinished_check_reason(what: &str, sql: &str, error: &ClusterError, wish: &Choices) -> Reason {
@@ -249,7 +249,7 @@ fn unfinished_check_reason(what: &str, sql: &str, error: &ClusterError, wish: &C
         "It is unknown whether there are {what}: {why}. Allow more time with --check-timeout, check yourself \
          ({sql}), or add --accept {ROWS_UNCHECKED}."
     );
-    Reason::new(ROWS_UNCHECKED, text)
+    Reason::new(ReasonCode::RowsUnchecked, text)
 }
 
 impl Choices<'_> {

@@ -37,6 +37,7 @@ use crate::plan::{
     Situation, TableGuards, UnqualifiedName, WantedWatch, accounts, build, defer_null_checks, defer_row_checks,
     drop_accepted_orphan_checks, drop_refused_advice, note_batch_starts, note_implicit_definer,
 };
+use crate::reason_code::ReasonCode;
 use crate::reason_code::RowDefect;
 use crate::text::shell_word;
 
@@ -390,6 +391,7 @@ impl<'a> Planning<'a> {
             written.unwrap_or_else(|_| tables.into_keys().collect())
         }))
         .await;
+        plan.ask_about_harms();
         Plan { check_timeout: Some(self.choices.check_timeout), ..plan }
     }
 
@@ -459,7 +461,10 @@ impl<'a> Planning<'a> {
         if let Some(account) = &self.read_only_account {
             let saw = format!("{account} is read-only. Running this plan needs an account that may change the schema.");
             let brief = Some("This account is read-only, and cannot run the plan. See `schema status`.".into());
-            findings.push(Finding { brief, ..Finding::new("privileges", Verdict::Warned, saw, CHANGE_ACCOUNT_ADVICE) });
+            findings.push(Finding {
+                brief,
+                ..Finding::note("privileges", ReasonCode::PrivilegeMissing, saw, CHANGE_ACCOUNT_ADVICE)
+            });
         }
         Ok(findings)
     }

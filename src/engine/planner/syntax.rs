@@ -60,7 +60,7 @@ pub(super) async fn check(
                         let text = format!(
                             "It {does}, so the plan cannot try it. Do it in an INSERT, an UPDATE or a procedure."
                         );
-                        Reason::new("query-refused", text)
+                        Reason::new(ReasonCode::QueryRefused, text)
                     }),
                     Err(error) => refusal_if_syntax_error(analysis, Err(error))?,
                 };
@@ -102,7 +102,7 @@ fn refusal_if_syntax_error(
 fn unknown_sql_mode_refusal() -> Reason {
     let text = "The server would read its quotes differently from what the file implies. Write the settings out: SET sql_mode = \
                 'MODE,MODE', and SET NAMES utf8mb4.";
-    Reason::new("setting-refused", text)
+    Reason::new(ReasonCode::SettingRefused, text)
 }
 
 fn prepare_sql(analysis: &Analysis) -> String {

@@ -15,6 +15,7 @@ use crate::plan::{
     Analysis, ROWS_UNCHECKED, SchemaSoFar, StatementRole, is_unreplicated, not_replicated, why_wsrep_mode_refuses,
     zones_differ,
 };
+use crate::reason_code::ReasonCode;
 use crate::text::shell_word;
 use crate::usage::{known_columns, lower};
 use crate::verify::SYSTEM_DATABASES;
@@ -125,7 +126,7 @@ async fn differences(connector: &Connector, name: &TableName, table: &Table, cho
                     "It is unknown whether all nodes hold the same rows in {name}: {error} Allow more time with \
                      --check-timeout, or add --accept {ROWS_UNCHECKED}."
                 );
-                return Some(Reason::new(ROWS_UNCHECKED, text));
+                return Some(Reason::new(ReasonCode::RowsUnchecked, text));
             }
         }
     }
@@ -139,7 +140,7 @@ async fn differences(connector: &Connector, name: &TableName, table: &Table, cho
             shell_word(&name.database),
             shell_word(&name.table)
         );
-        Reason::new("nodes-hold-other-rows", text)
+        Reason::new(ReasonCode::NodesHoldOtherRows, text)
     })
 }
 

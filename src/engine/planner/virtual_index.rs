@@ -8,6 +8,7 @@ use crate::ddl::model::Table;
 use crate::plan::facts::{NodeObservation, seen_nodes};
 use crate::plan::{Analysis, PURGE_STOPS};
 use crate::quirk::Quirk;
+use crate::reason_code::ReasonCode;
 
 /// The statement after which a killed purge thread would begin to do harm.
 pub(super) fn first_risky_statement<'a>(nodes: &[NodeObservation], analyses: &'a [Analysis]) -> Option<&'a Analysis> {
@@ -27,5 +28,5 @@ pub(super) fn obstacle() -> Reason {
          earlier DDL may have killed a purge thread. With such an index, purge then stops and memory fills up. Upgrade \
          the nodes, or restart each and then add --accept {PURGE_STOPS}."
     );
-    Reason::new(PURGE_STOPS, text)
+    Reason::new(ReasonCode::PurgeStops, text)
 }

@@ -19,6 +19,7 @@ use crate::plan::check::{Finding, Verdict};
 use crate::plan::facts::{NodeObservation, seen_node};
 use crate::plan::site_answers::SiteQuestion;
 use crate::plan::{AfterDrainTimeout, Failover, Method, NO_BALANCER, Override, Plan, Writer, roll_order};
+use crate::reason_code::ReasonCode;
 
 /// The timeout for the balancers. It can be short: only a roll needs them, and it asks again.
 const BALANCER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -233,7 +234,7 @@ pub(super) async fn named_lock_holders(connector: &Connector, plan: &Plan, aside
                 "Thread {thread} on {} holds a lock by GET_LOCK. During a roll, a second client could take it on another node.",
                 node.name
             );
-            return Some(Finding::harm(DRAIN_CHECK, plan, question.code(), saw, "Let that job end first."));
+            return Some(Finding::harm(DRAIN_CHECK, plan, ReasonCode::LockReleased, saw, "Let that job end first."));
         }
     }
     let saw = "A drain closes idle connections, and the servers do not show whether one holds a lock by GET_LOCK.";

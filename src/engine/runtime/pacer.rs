@@ -18,6 +18,7 @@ use crate::event::Event;
 use crate::failure::Failure;
 use crate::plan::Plan;
 use crate::plan::check::{Finding, Verdict};
+use crate::reason_code::ReasonCode;
 use crate::run::pacing::{Calendar, Gate, PacedStep, Pacing, Reason, Requests, Wait, forecast};
 
 /// How often pause and throttle requests are read while chunks run or the run waits.
@@ -285,27 +286,28 @@ pub(crate) async fn findings(
     let mut found = calendar(pacing)?.map_or_else(Vec::new, |calendar| forecast(&calendar, steps, Timestamp::now()));
     for hold in pacing.hold_before.iter().filter(|hold| !steps.iter().any(|step| step.holds.contains(hold))) {
         let saw = format!("`--hold-before {}` has no effect: the plan has no such step.", hold.name());
-        found.push(Finding::new("hold", Verdict::Warned, saw, ""));
+        found.push(Finding::note("hold", ReasonCode::Pacing, saw, ""));
     }
     let Some(limit) = pacing.lag_limit(&Requests::default()) else { return Ok(found) };
     let asked = async {
         let mut replicas = Replicas::find(connector, &pacing.replicas).await?;
         replicas.describe_first_lagging(connector, limit).await.map(|why| (replicas.names().join(", "), why))
     };
-    let (verdict, saw, advice) = match asked.await {
-        Ok((names, _)) if names.is_empty() => (
-            Verdict::Warned,
-            "No replica is connected, so none is waited for.".to_owned(),
-            "`--replica HOST:PORT` names one.",
-        ),
-        Ok((_, Some(why))) => (Verdict::Warned, why, "The run waits for it."),
-        Ok((names, None)) => (Verdict::Passed, format!("The replicas are in time: {names}."), ""),
-        Err(error) => (
+    let note = |saw: String, advice: &str| Finding::note(REPLICA_LAG, ReasonCode::Pacing, saw, advice);
+    found.push(match asked.await {
+        Ok((names, _)) if names.is_empty() => {
+            note("No replica is connected, so none is waited for.".to_owned(), "`--replica HOST:PORT` names one.")
+        }
+        Ok((_, Some(why))) => note(why, "The run waits for it."),
+        Ok((names, None)) => {
+            Finding::new(REPLICA_LAG, Verdict::Passed, format!("The replicas are in time: {names}."), "")
+        }
+        Err(error) => Finding::new(
+            REPLICA_LAG,
             Verdict::Unseen,
             format!("The lag of the replicas could not be seen: {error}"),
             "Name them with `--replica HOST:PORT`. The run logs in there as on the nodes, and needs SLAVE MONITOR.",
         ),
-    };
-    found.push(Finding::new(REPLICA_LAG, verdict, saw, advice));
+    });
     Ok(found)
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use crate::ddl::Reason;
 use crate::ddl::ast::{Assignment, Body, Scope, Statement};
+use crate::reason_code::ReasonCode;
 use crate::sql::{Dialect, comma_separated, text_of, tokens};
 
 /// `autocommit` at one point of a migration.
@@ -30,7 +31,7 @@ impl Autocommit {
         let is_unknown = |one: &Assignment| is_autocommit(one) && self.value_of(one, text).is_none();
         let why =
             "The value of autocommit decides which row changes commit together, and is unknown here. Write 0 or 1.";
-        assignments(tree).iter().any(is_unknown).then(|| Reason::new("setting-refused", why))
+        assignments(tree).iter().any(is_unknown).then(|| Reason::new(ReasonCode::SettingRefused, why))
     }
 
     /// Follows a statement that may set the user variables `sets`. A server computes all values of a SET before it assigns one.

@@ -53,7 +53,7 @@ impl Destroyed {
     }
 
     pub(crate) fn reason(&self) -> Reason {
-        Reason::new(DATA_LOSS, self.to_string())
+        Reason::new(ReasonCode::DataLoss, self.to_string())
     }
 }
 

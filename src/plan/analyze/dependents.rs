@@ -10,6 +10,7 @@ use crate::ddl::model::{Catalog, Lookup, Table, Visibility};
 use crate::ddl::{Reason, parse};
 use crate::plan::facts::TableName;
 use crate::plan::{Analysis, Dependent};
+use crate::reason_code::ReasonCode;
 use crate::sql::{Dialect, quote_name};
 use crate::usage::{Known, Program, Thing, Use, Uses, lower};
 use crate::verify::{Object, ObjectKind};
@@ -368,7 +369,7 @@ pub(crate) fn obstacle(dependent: &Dependent) -> Option<Reason> {
          CREATE OR REPLACE TRIGGER {name} without it into the file before this statement, or DROP TRIGGER {name}. \
          `--accept {TRIGGER_FAILS}` runs it anyway."
     );
-    Some(Reason::new(TRIGGER_FAILS, text))
+    Some(Reason::new(ReasonCode::TriggerFails, text))
 }
 
 /// Warnings about broken dependents: one for those that fail for certain, one for those that may.
@@ -390,12 +391,12 @@ pub(crate) fn warnings(dependents: &[&Dependent]) -> Vec<Reason> {
         }
         let (code, text) = if sure {
             (
-                crate::reason_code::ReasonCode::DependentsFail.as_str(),
+                ReasonCode::DependentsFail,
                 format!("These objects fail afterwards: {list}. Create them again in the same file, or drop them."),
             )
         } else {
             (
-                "dependents-may-fail",
+                ReasonCode::DependentsMayFail,
                 format!("These objects may fail afterwards; they were not fully understood: {list}."),
             )
         };

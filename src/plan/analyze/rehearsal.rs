@@ -12,9 +12,6 @@ impl ServerChoice {
     }
 }
 
-/// The reason code for a rehearsal that contradicts the rules.
-const DIFFERS: &str = "server-differs";
-
 impl Analysis {
     /// Records the algorithm and lock that the server chose in the rehearsal, and raises the prediction if they are costlier.
     pub(crate) fn take_server_choice(&mut self, played: ServerChoice) {
@@ -58,6 +55,6 @@ impl Analysis {
     }
 
     fn report_server_differs(&mut self, text: String) {
-        self.judgement.reasons.insert(0, Reason::new(DIFFERS, text));
+        self.judgement.reasons.insert(0, Reason::new(ReasonCode::ServerDiffers, text));
     }
 }

@@ -6,6 +6,7 @@ use super::session_variables::SessionVariable;
 use crate::ddl::Reason;
 use crate::ddl::ast::{Assignment, Body, Class, Kind, Scope, Statement};
 use crate::dml::sets_sequence;
+use crate::reason_code::ReasonCode;
 use crate::sql::{self, Cursor, Dialect, Function, TokenKind};
 
 /// How the plan treats a statement.
@@ -101,7 +102,7 @@ fn transaction_role(text: &str) -> StatementRole {
     let mut words = text.split_whitespace().map(str::to_ascii_uppercase);
     if words.next().is_some_and(|word| word.starts_with("ROLLBACK")) {
         return StatementRole::Unsupported(Reason::new(
-            "rollback",
+            ReasonCode::Rollback,
             "It takes back the row changes before it. Leave out these and the ROLLBACK.",
         ));
     }
@@ -177,7 +178,7 @@ fn refuse_side_effect(text: &str, dialect: Dialect) -> Option<Reason> {
     let does = side_effect(text, dialect)?;
     let text =
         format!("It {does}, so the plan cannot try it. Do it in an INSERT, an UPDATE or a procedure, or leave it out.");
-    Some(Reason::new("query-refused", text))
+    Some(Reason::new(ReasonCode::QueryRefused, text))
 }
 
 /// Why the values of a SET are refused: they cannot be evaluated again in each session, or would make the server parse statements
@@ -203,7 +204,10 @@ fn refuse_set_values(assignments: &[Assignment], text: &str, dialect: Dialect) -
 /// Refuses a `/*!99997 .. */` comment: the receiving node runs its content, and the other nodes skip it (10.11.19).
 fn refuse_one_node_comment(text: &str) -> Option<Reason> {
     sql::has_one_node_comment(text).then(|| {
-        Reason::new("several-statements", "It has a comment /*!99997 .. */, which only one node runs. Leave it out.")
+        Reason::new(
+            ReasonCode::SeveralStatements,
+            "It has a comment /*!99997 .. */, which only one node runs. Leave it out.",
+        )
     })
 }
 
@@ -211,7 +215,7 @@ fn refuse_one_node_comment(text: &str) -> Option<Reason> {
 fn refuse_writing_query(text: &str, dialect: Dialect) -> Option<Reason> {
     const VERBS: [&str; 4] = ["DELETE", "INSERT", "REPLACE", "UPDATE"];
     let tokens = sql::tokens(text, dialect);
-    let refuse = |text: String| Some(Reason::new("query-refused", text));
+    let refuse = |text: String| Some(Reason::new(ReasonCode::QueryRefused, text));
     // ANALYZE FORMAT=JSON UPDATE ..
     let verb = tokens.iter().find(|token| token.is_any(text, &["SELECT", "WITH"]) || token.is_any(text, &VERBS));
     if tokens.first().is_some_and(|first| first.is_word(text, "ANALYZE"))
@@ -238,14 +242,14 @@ fn refuse_writing_query(text: &str, dialect: Dialect) -> Option<Reason> {
 }
 
 fn setting_refused(text: impl Into<String>) -> Reason {
-    Reason::new("setting-refused", text)
+    Reason::new(ReasonCode::SettingRefused, text)
 }
 
 /// Refuses several statements between two delimiters. The server would run them all, and only the first would be checked.
 fn refuse_multiple_statements(text: &str, dialect: Dialect) -> Option<Reason> {
     let count = if text.contains(';') { sql::split(text, &dialect).statements().count() } else { 1 };
     (count > 1).then(|| Reason::new(
-        "several-statements",
+        ReasonCode::SeveralStatements,
         format!(
             "{count} statements stand here between two delimiters. End each with the delimiter that is in force, or set it \
              back to `;` before them."
@@ -348,14 +352,15 @@ pub fn limits(assignments: &[Assignment]) -> Vec<Reason> {
     let mut limits = Vec::new();
     if sets("max_statement_time") {
         limits.push(Reason::new(
-            "time-limit",
+            ReasonCode::TimeLimit,
             "max_statement_time counts in RSU: it stops the statement on that node, and the run undoes what was \
              done. In TOI it is removed: each node has its own clock, and one could stop the statement while the \
              others finish it.",
         ));
     }
     if sets("lock_wait_timeout") {
-        limits.push(Reason::new("lock-wait", "lock_wait_timeout counts in RSU. In TOI the servers ignore it."));
+        limits
+            .push(Reason::new(ReasonCode::LockWait, "lock_wait_timeout counts in RSU. In TOI the servers ignore it."));
     }
     limits
 }
@@ -380,7 +385,7 @@ fn unsupported_role(kind: Kind) -> StatementRole {
         Class::Admin => "It administers one server and is not a schema change; run it on the node that is meant.",
         Class::Unknown | Class::Ddl => "What it does is unknown.",
     };
-    StatementRole::Unsupported(Reason::new("not-ddl", text))
+    StatementRole::Unsupported(Reason::new(ReasonCode::NotDdl, text))
 }
 
 #[cfg(test)]

@@ -10,6 +10,7 @@ use crate::ddl::Reason;
 use crate::ddl::ast::{Assignment, Kind, Scope, Statement};
 use crate::dml::SessionUse;
 use crate::plan::SessionStep;
+use crate::reason_code::ReasonCode;
 use crate::sql::{Dialect, Lexer, TokenKind};
 
 /// The settings and variables at one point of a migration.
@@ -69,7 +70,7 @@ impl SessionState {
         let setting = assignments(tree).iter().find(|one| one.scope != Scope::User)?;
         let text = (!self.is_constant(tree, &SessionUse::of(text, dialect)))
             .then(|| format!("The value of {} is computed, and each node needs the same. Write it out.", setting.name));
-        Some(Reason::new("setting-refused", text?))
+        Some(Reason::new(ReasonCode::SettingRefused, text?))
     }
 
     /// Why a schema change is refused: it has a character that the session's character set would make the server misread.
@@ -86,7 +87,7 @@ impl SessionState {
             "The file is in UTF-8 and has set the character set {charset}, so the server would not read `{letter}` as it is \
              written. Write SET NAMES utf8mb4 before this statement."
         );
-        Some(Reason::new("setting-refused", text))
+        Some(Reason::new(ReasonCode::SettingRefused, text))
     }
 
     /// Tracks the effect of a SET or query on the session, and returns it as a step for the run.

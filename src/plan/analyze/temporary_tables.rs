@@ -9,6 +9,7 @@ use crate::ddl::model::{Catalog, Lookup};
 use crate::ddl::{Reason, parse};
 use crate::plan::Analysis;
 use crate::plan::facts::TableName;
+use crate::reason_code::ReasonCode;
 use crate::sql::{Dialect, Span, spliced, tokens};
 
 /// Accepting this code lets an ordinary table, which other sessions can read, stand in for a temporary one.
@@ -23,14 +24,14 @@ pub(crate) fn why_stand_in_needs_consent(analysis: &Analysis) -> Option<Reason> 
          and the binary log, and other sessions can read them. It stays if the run is aborted. If it holds nothing secret: \
          --accept {TEMPORARY_TABLE}."
     );
-    create.temporary.then(|| Reason::new(TEMPORARY_TABLE, text))
+    create.temporary.then(|| Reason::new(ReasonCode::TemporaryTable, text))
 }
 
 /// Why a temporary table cannot be made as it is written; `None` for all other statements.
 pub(crate) fn why_temporary_refused(tree: &Statement) -> Option<Reason> {
     let makes = matches!(&tree.body, Body::CreateTable(create) if create.temporary);
     makes.then(|| Reason::new(
-        TEMPORARY_TABLE,
+        ReasonCode::TemporaryTable,
         "A temporary table is only there for the session that makes it, and the statements run in several. There is a \
          table of this name, or it has partitions or a foreign key, so no other table can stand for it. Give it \
          another name, and leave out TEMPORARY.",

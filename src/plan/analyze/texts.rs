@@ -9,6 +9,7 @@ use crate::ddl::model::Catalog;
 use crate::ddl::{Reason, ServerProfile};
 use crate::migration::{Direction, FileSummary, Framework, Run, Runs, Text, Unreadable};
 use crate::plan::{Analyses, Analysis, Named, NewNames, PartOf, Plan, Replacements, StatementRole};
+use crate::reason_code::ReasonCode;
 use crate::sql::{self, Position};
 use crate::usage::Program;
 
@@ -98,7 +99,10 @@ impl Analyzer<'_> {
                 let runs: Vec<(&Run, Option<StatementRole>)> = match text.runs.get(&statement.offset) {
                     None => vec![(&as_written, None)],
                     Some(Runs::Unclear(why)) => {
-                        vec![(&as_written, Some(StatementRole::Unsupported(Reason::new("not-followed", why.clone()))))]
+                        vec![(
+                            &as_written,
+                            Some(StatementRole::Unsupported(Reason::new(ReasonCode::NotFollowed, why.clone()))),
+                        )]
                     }
                     Some(Runs::Statements(runs)) if runs.is_empty() => vec![(&as_written, left_out())],
                     Some(Runs::Statements(runs)) => {

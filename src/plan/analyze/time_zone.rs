@@ -145,7 +145,7 @@ fn applier_keeps_zone_reason(zone: &str) -> Reason {
         "SET STATEMENT time_zone = {zone} stays in an applier thread of the other nodes and spoils later statements. Write SET \
          time_zone = {zone} as a statement of its own before it."
     );
-    Reason::new("setting-not-replicated", text)
+    Reason::new(ReasonCode::SettingNotReplicated, text)
 }
 
 /// Why a statement that depends on the time zone cannot run on these nodes.
@@ -159,7 +159,7 @@ pub(crate) fn zones_differ(uses: &ZoneUse, nodes: &[NodeObservation]) -> Option<
             uses.what,
             format_node_groups(&zones)
         );
-        Reason::new("time-zones-differ", text)
+        Reason::new(ReasonCode::TimeZonesDiffer, text)
     })
 }
 

@@ -10,6 +10,7 @@ use crate::ddl::ast::{Assignment, Kind, Scope, Statement};
 use crate::ddl::model::Applied;
 use crate::ddl::{Reason, ServerProfile};
 use crate::quirk::Quirk;
+use crate::reason_code::ReasonCode;
 
 /// The variable of this name, if the event does not carry it.
 fn unreplicated(name: &str) -> Option<&'static SessionVariable> {
@@ -100,7 +101,7 @@ impl Local {
             "SET {name} = {value} holds on the node to which the statement is sent; TOI does not carry it to the others, and \
              they would do something else. {instead}"
         );
-        Some(Reason::new("setting-not-replicated", text))
+        Some(Reason::new(ReasonCode::SettingNotReplicated, text))
     }
 }
 
@@ -147,7 +148,7 @@ pub(crate) fn why_timestamp_may_differ(
          some nodes and not on others. Give the column a default first, or SET explicit_defaults_for_timestamp = ON."
     );
     // This code rules a roll out too.
-    Some(Reason::new("rows-differ", text))
+    Some(Reason::new(ReasonCode::RowsDiffer, text))
 }
 
 #[cfg(test)]

@@ -9,6 +9,7 @@ use crate::dml::Verb;
 use crate::plan::backfill::footprint::{RowFootprint, StoredPrograms};
 use crate::plan::facts::{NodeFacts, TableName};
 use crate::plan::{Analysis, StatementRole};
+use crate::reason_code::ReasonCode;
 use crate::usage::{Known, Program, Reading, Uses, lower, uses};
 
 /// Engines with which all nodes see the same rows: replicated ones, none at all, or those of another server.
@@ -106,7 +107,7 @@ pub(crate) fn not_replicated(table: &TableName, engine: &str, server: &NodeFacts
          TABLE {} ENGINE=InnoDB.",
         table.quoted()
     );
-    Reason::new("rows-not-replicated", text)
+    Reason::new(ReasonCode::RowsNotReplicated, text)
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@ use crate::ddl::ast::{Body, ColumnKey, CreateSource, CreateTable, KeyType, Kind}
 use crate::ddl::{Reason, parse};
 use crate::plan::facts::{NodeFacts, TableName};
 use crate::plan::{Analysis, SchemaSoFar};
+use crate::reason_code::ReasonCode;
 
 pub(crate) const ROW_FORMAT_ONLY: &str = "BINLOG_ROW_FORMAT_ONLY";
 
@@ -29,7 +30,7 @@ pub(crate) fn is_never_in_row_format(kind: Kind) -> bool {
 /// Why `wsrep_mode` makes the server refuse a statement. `schema` is the state before the statement. Measured on 10.11.19.
 pub(crate) fn why_wsrep_mode_refuses(analysis: &Analysis, schema: &SchemaSoFar, server: &NodeFacts) -> Option<Reason> {
     let refused = |mode: &str, why: String| {
-        Some(Reason::new("wsrep-mode", format!("The nodes refuse it, because wsrep_mode has {mode}. {why}")))
+        Some(Reason::new(ReasonCode::WsrepMode, format!("The nodes refuse it, because wsrep_mode has {mode}. {why}")))
     };
     if server.has_mode(ROW_FORMAT_ONLY) && is_never_in_row_format(analysis.effect.kind) {
         return refused(ROW_FORMAT_ONLY, "That flag rejects all statements of this kind. Take it out.".to_owned());

@@ -11,6 +11,7 @@ use crate::dml::{
 };
 use crate::plan::facts::TableName;
 use crate::plan::{Analysis, Level, Need, Right, StatementRole, When};
+use crate::reason_code::ReasonCode;
 use crate::sql::{Dialect, tokens};
 
 /// The transaction that the statements so far leave open in a session.
@@ -53,7 +54,9 @@ impl Transactions {
                 self.of_statement = Some(*self.begun.get_or_insert(index));
                 if !self.changes_only_temporary_tables(text, dialect) {
                     self.pending.get_or_insert(index);
-                    return self.is_divided.then(|| Reason::new("temporary-table", DIVIDED_BY_TEMPORARY_TABLE));
+                    return self
+                        .is_divided
+                        .then(|| Reason::new(ReasonCode::TemporaryTable, DIVIDED_BY_TEMPORARY_TABLE));
                 }
             }
             (StatementRole::Change, kind) if is_temporary => {
@@ -114,7 +117,7 @@ impl Transactions {
     /// The first row change that lacks a COMMIT, with the reason for refusing it: the server would roll it back at the end.
     pub(crate) fn never_committed(&self) -> Option<(usize, Reason)> {
         let text = "Its transaction has no COMMIT, so a server would take it back at the end. Add COMMIT.";
-        Some((self.pending?, Reason::new("not-committed", text)))
+        Some((self.pending?, Reason::new(ReasonCode::NotCommitted, text)))
     }
 }
 

@@ -271,7 +271,7 @@ fn guards(analysis: &Analysis, situation: &Situation<'_>) -> Option<TableGuards>
 fn skips_written_rows(condition: &str) -> Reason {
     let text =
         format!("It is sent with `AND {condition}`, so that it overwrites nothing that a client has stored there.");
-    Reason::new("skips-written-rows", text)
+    Reason::new(ReasonCode::SkipsWrittenRows, text)
 }
 
 fn split_part_reason(part: PartOf) -> Reason {
@@ -279,7 +279,7 @@ fn split_part_reason(part: PartOf) -> Reason {
     let text = format!(
         "Part {number} of {of}: the statement runs as {of}, which end in the same table, because these are cheaper, or can roll."
     );
-    Reason::new("taken-apart", text)
+    Reason::new(ReasonCode::TakenApart, text)
 }
 
 fn auto_increment_step_reason() -> Reason {

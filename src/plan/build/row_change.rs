@@ -28,11 +28,11 @@ pub(super) fn is_large(analysis: &Analysis, size: Size, policy: &Policy) -> bool
 
 /// Decides on a row change: one transaction, chunks, or a refusal if it would be one huge write set.
 pub(super) fn decide_row_change(analysis: &Analysis, size: Size, situation: &Situation<'_>) -> Decision {
-    let decision = |method, code: &str, text: &str| Decision::new(method, vec![Reason::new(code, text)]);
+    let decision = |method, code, text: &str| Decision::new(method, vec![Reason::new(code, text)]);
     if analysis.data.weighs.is_none() && !analysis.backfill.few && situation.rolling != Rolling::Offline {
         let text =
             "It could not be read here, and the server does not say how many rows it changes. Write it in another way.";
-        return decision(Method::Refuse, "rows-unread", text);
+        return decision(Method::Refuse, ReasonCode::RowsUnread, text);
     }
     let parts = analysis.backfill.rows.as_ref().and_then(|rows| rows.parts.as_ref());
     // Chunking by a small table does not bound a join with a large one: a few of its rows may match all rows of the other.
@@ -49,7 +49,7 @@ pub(super) fn decide_row_change(analysis: &Analysis, size: Size, situation: &Sit
             "Foreign keys pass it on to about {rows} rows in one transaction, and the whole cluster would wait. Delete the \
              child rows first, or accept the wait: --accept {LARGE_WRITE_SET}."
         );
-        return Decision { open: vec![LARGE_WRITE_SET.to_owned()], ..decision(Method::Refuse, LARGE_WRITE_SET, &text) };
+        return Decision::asking(ReasonCode::LargeWriteSet, text);
     }
     let fan_out = analysis.backfill.deletes.as_ref().map_or(1, Deletion::fan_out);
     let work = analysis.backfill.rows.as_ref().filter(|rows| rows.transaction.is_none());
@@ -73,7 +73,7 @@ pub(super) fn decide_row_change(analysis: &Analysis, size: Size, situation: &Sit
                 "It may change up to {rows} rows in one transaction, and the whole cluster would wait. It cannot run in chunks: \
                  {why}. Change that, or accept the wait: --accept {LARGE_WRITE_SET}."
             );
-            Decision { open: vec![LARGE_WRITE_SET.to_owned()], ..decision(Method::Refuse, LARGE_WRITE_SET, &text) }
+            Decision::asking(ReasonCode::LargeWriteSet, text)
         }
         many if divided && !few && (many.is_some() || expected > Some(most)) => {
             if let Some(Trial::Impossible(why)) = work.map(|rows| &rows.trial)
@@ -85,7 +85,7 @@ pub(super) fn decide_row_change(analysis: &Analysis, size: Size, situation: &Sit
                      fails, the rows before that one stay changed. To take that risk: --accept {NO_ROLLBACK}. To run it as one \
                      transaction, put it between BEGIN and COMMIT."
                 );
-                return Decision { open: vec![NO_ROLLBACK.to_owned()], ..decision(Method::Refuse, NO_ROLLBACK, &text) };
+                return Decision::asking(ReasonCode::NoRollback, text);
             }
             const CHUNKED_RUN_NOTE: &str =
                 "It changes rows on one node in service, in chunks along the primary key, each exactly once.";
@@ -94,13 +94,13 @@ pub(super) fn decide_row_change(analysis: &Analysis, size: Size, situation: &Sit
             let is_lost = matches!(&*analysis.source.file, "-" | "-e") && is_withheld(&analysis.source.sql);
             decision(
                 Method::Rows,
-                ReasonCode::InChunks.as_str(),
+                ReasonCode::InChunks,
                 &[CHUNKED_RUN_NOTE, if is_lost { NOT_RESUMABLE_NOTE } else { "" }].concat(),
             )
         }
         _ => {
             let text = "It changes rows on one node in service, exactly once; they replicate by themselves.";
-            let mut in_place = decision(Method::Rows, "rows-in-place", text);
+            let mut in_place = decision(Method::Rows, ReasonCode::RowsInPlace, text);
             if let Some(why) = analysis.backfill.whole.as_ref().filter(|_| expected > Some(MIN_CHUNK_ROWS)) {
                 let text = format!(
                     "It is one transaction, and fails if clients keep writing its rows. It cannot run in chunks: {why}."

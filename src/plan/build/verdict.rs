@@ -1,7 +1,7 @@
 //! Decides on one statement: gathers the question for `method/decide.rs`, unless its role or an obstacle settles the matter.
 
 use super::cost::{estimate_schema_change, node_seconds};
-use super::row_change::{LARGE_WRITE_SET, decide_row_change};
+use super::row_change::decide_row_change;
 use super::size::Size;
 use crate::ddl::{Guard, Moves, Reason};
 use crate::ordering::CLUSTER_HANG;
@@ -23,16 +23,16 @@ pub(crate) const PURGE_STOPS: &str = "purge-stops";
 
 pub(super) fn verdict(analysis: &Analysis, size: Size, situation: &Situation<'_>) -> Decision {
     let refuse = |reasons: Vec<Reason>| Decision::new(Method::Refuse, reasons);
-    let note = |code: &str, text: &str| Decision::new(Method::Toi, vec![Reason::new(code, text)]);
+    let note = |code, text: &str| Decision::new(Method::Toi, vec![Reason::new(code, text)]);
     match &analysis.role {
         StatementRole::Unsupported(reason) => return refuse(vec![reason.clone()]),
         StatementRole::Session => {
             return note(
-                "session-only",
+                ReasonCode::SessionOnly,
                 "It sets up the session for the statements after it. Nothing is sent to the cluster for it alone.",
             );
         }
-        StatementRole::LeftOut(why) => return note("left-out", why),
+        StatementRole::LeftOut(why) => return note(ReasonCode::LeftOut, why),
         StatementRole::Rows => {
             let obstacles = situation.obstacles.get(&analysis.index);
             return obstacles.map_or_else(
@@ -55,7 +55,7 @@ pub(super) fn verdict(analysis: &Analysis, size: Size, situation: &Situation<'_>
     if analysis.backfill.filled && size.rows.is_some_and(|rows| rows > MAX_ROWS_PER_TRANSACTION) {
         let text = "The new table would be filled in one transaction, and the whole cluster would wait. Create it first, and \
                     fill it by INSERT .. SELECT, which runs in chunks.";
-        return refuse(vec![Reason::new(LARGE_WRITE_SET, text)]);
+        return refuse(vec![Reason::new(ReasonCode::LargeWriteSet, text)]);
     }
     let stays_here = analysis.methods.stays_here.clone().map(|mut why| {
         if runs_triggers(analysis, situation.sizes) {
@@ -98,7 +98,7 @@ pub(super) fn verdict(analysis: &Analysis, size: Size, situation: &Situation<'_>
     let decision = decide(&question);
     if decision.method != Method::Toi && may_drop_node_by_node(analysis, situation) {
         let text = "TOI only renames the table away. Each node then deletes its files by itself, while writes go on.";
-        return note(ReasonCode::DroppedNodeByNode.as_str(), text);
+        return note(ReasonCode::DroppedNodeByNode, text);
     }
     let (is_accepted, under) = (situation.accepts(CLUSTER_HANG), |wanted| decide(&Question { wanted, ..question }));
     analysis.methods.connections.replace_if_it_could_hang(

@@ -1,6 +1,7 @@
 //! Warns of long transactions on the plan's tables: TOI aborts them with an error, and RSU waits for them.
 
 use super::{Check, CheckInput, Inspect, Notes, STAGES_BEFORE_RUN};
+use crate::reason_code::ReasonCode;
 
 pub(super) const CHECK: Check = Check {
     name: "activity",
@@ -32,8 +33,9 @@ fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
                     (true, false) => "TOI would end it with error 1213 if it holds one",
                     (false, _) => "a roll waits for it",
                 };
-                notes.warn(
-                    name,
+                notes.note(
+                    ReasonCode::LongTransaction,
+                    Some(name),
                     format!(
                         "{}@{} (thread {}) has used {what} for {age} s on node {name}; {fate}.",
                         one.user, one.host, one.thread_id

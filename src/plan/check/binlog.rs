@@ -1,9 +1,10 @@
 //! Checks that a statement in RSU gets the same GTID in every node's binary log. Backups and replicas depend on that.
 
 use super::privileges::has_privilege;
-use super::{Check, CheckInput, Inspect, Notes, STAGES_BEFORE_RUN, Stage, Verdict};
+use super::{Check, CheckInput, Finding, Inspect, Notes, STAGES_BEFORE_RUN, Stage, Verdict};
 use crate::plan::Level;
 use crate::plan::facts::{NodeFacts, format_node_groups, nodes_by};
+use crate::reason_code::ReasonCode;
 
 pub(super) const CHECK: Check = Check {
     name: "binlog",
@@ -30,21 +31,21 @@ fn obstacle(facts: &NodeFacts) -> Option<(Verdict, String, String)> {
 fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
     let logging = || input.seen().filter(|(_, facts)| input.uses_rsu() && facts.is_on("log_bin"));
     if let Some((verdict, why, remedy)) = logging().find_map(|(_, facts)| obstacle(facts)) {
-        // A missing privilege only warns while planning, because the run may use another account.
-        let may_go_on = input.plan.accepts(NOT_IN_BINLOG) || verdict == Verdict::Unseen && notes.stage == Stage::Plan;
-        notes.add(
-            if may_go_on { Verdict::Warned } else { verdict },
-            None,
-            format!("{why}, so rolled statements would be in no binary log. Replicas and restores would miss them."),
-            format!(
-                "{remedy}; or add --accept {NOT_IN_BINLOG}, then take a new backup and run them on replicas by hand."
-            ),
-        );
+        let saw =
+            format!("{why}, so rolled statements would be in no binary log. Replicas and restores would miss them.");
+        let advice = format!("{remedy}; or take a new backup afterwards, and run them on replicas by hand.");
+        let finding = Finding::harm(CHECK.name, input.plan, ReasonCode::NotInBinlog, saw, &advice);
+        notes.findings.push(match verdict {
+            // A missing privilege only warns while planning, because the run may use another account.
+            Verdict::Unseen if notes.stage == Stage::Plan => finding.waived(),
+            _ if finding.is_question => Finding { verdict, ..finding },
+            _ => finding,
+        });
     }
     let ids = nodes_by(input.nodes, |facts| facts.server_id.to_string());
     if ids.len() > 1 && logging().any(|(_, facts)| facts.is_on("wsrep_gtid_mode")) {
-        notes.add(
-            Verdict::Warned,
+        notes.note(
+            ReasonCode::ServerIdsDiffer,
             None,
             format!(
                 "server_id differs under wsrep_gtid_mode: {}. The GTIDs of rolled statements will differ in it too.",

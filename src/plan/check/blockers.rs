@@ -6,6 +6,7 @@
 
 use super::{ALL_STAGES, Check, CheckInput, Inspect, Notes, Verdict};
 use crate::plan::facts::{Activity, NodeFacts};
+use crate::reason_code::ReasonCode;
 
 pub(super) const CHECK: Check = Check {
     name: "blockers",
@@ -68,8 +69,7 @@ fn report_hidden_lock_signs(input: &CheckInput<'_>, name: &str, facts: &NodeFact
         );
     }
     for table in facts.in_use.iter().filter(|table| input.concerns(table)) {
-        notes.warn(
-            name,
+        notes.note(ReasonCode::TableInUse, Some(name),
             format!("{table} is in constant use on node {name}. That is normal under load, but a LOCK TABLES would look the same."),
             "This is checked again before a statement is sent to all nodes.",
         );

@@ -4,6 +4,7 @@ use super::{Check, CheckInput, Finding, Inspect, Notes, STAGES_BEFORE_RUN, Verdi
 use crate::plan::Plan;
 use crate::plan::estimate::catch_up::WriteLoad;
 use crate::plan::estimate::rates::as_f64;
+use crate::reason_code::ReasonCode;
 use crate::text::{seconds, size};
 
 pub(super) const CHECK: Check = Check {
@@ -12,9 +13,6 @@ pub(super) const CHECK: Check = Check {
     stages: STAGES_BEFORE_RUN,
     inspect: Inspect::Plan(inspect),
 };
-
-/// The `--accept` code for RSU under a write load from which nodes may not catch up.
-const SLOW_CATCH_UP: &str = "slow-catch-up";
 
 /// A node's time in RSU, in seconds, below which this check is skipped: the sampled load may just be a burst.
 const LONG_RSU_SECONDS: f64 = 30.0;
@@ -42,16 +40,21 @@ fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
     let spills = |gcache: Option<u64>| (queue - as_f64(gcache.unwrap_or(0))).max(0.0) as u64;
     let most = input.seen().map(|(_, facts)| spills(facts.gcache_bytes)).max().unwrap_or(0);
     match load.catch_up_seconds(away) {
-        None => notes.add(
-            if input.plan.accepts(SLOW_CATCH_UP) { Verdict::Warned } else { Verdict::Failed },
-            None,
+        None => notes.harm(
+            input.plan,
+            ReasonCode::SlowCatchUp,
             format!("At {writes}, a node that is out for {} may never catch up.", seconds(away)),
-            format!("Run it when less is written. If your nodes apply much faster than that, add `--accept {SLOW_CATCH_UP}`."),
+            "Run it when less is written, unless your nodes apply much faster than that.",
         ),
         Some(time) if time >= CATCH_UP_WARNING_SECONDS || most > 0 => {
-            let room = if most > 0 { format!(", and up to {} of disk beyond gcache.size", size(most)) } else { String::new() };
-            let saw = format!("At {writes}, a node that is out for {} needs about {} to catch up{room}.", seconds(away), seconds(time));
-            notes.add(Verdict::Warned, None, saw, "");
+            let room =
+                if most > 0 { format!(", and up to {} of disk beyond gcache.size", size(most)) } else { String::new() };
+            let saw = format!(
+                "At {writes}, a node that is out for {} needs about {} to catch up{room}.",
+                seconds(away),
+                seconds(time)
+            );
+            notes.note(ReasonCode::CatchUpTime, None, saw, "");
         }
         Some(_) => {}
     }

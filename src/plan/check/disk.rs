@@ -1,8 +1,10 @@
 //! Checks free disk space: a rebuild or copy writes the table once more, and the receive queue of a node in RSU spills to disk.
 
-use super::{Check, CheckInput, Finding, Inspect, Notes, STAGES_BEFORE_RUN, Verdict};
+use super::{Check, CheckInput, Finding, Inspect, Notes, STAGES_BEFORE_RUN, Stage};
 use crate::plan::Plan;
 use crate::plan::setup_notes::CHECK_DISK_ADVICE;
+use crate::plan::site_answers::SiteQuestion;
+use crate::reason_code::ReasonCode;
 use crate::text::size;
 
 pub(super) const CHECK: Check = Check {
@@ -14,6 +16,10 @@ pub(super) const CHECK: Check = Check {
 
 /// A need below this many bytes gets no warning where free space is unknown: InnoDB itself writes more within minutes.
 const NEGLIGIBLE_BYTES: u64 = 100_000_000;
+
+/// A rebuild by the plain client needs room for its table too. But a copy's rows also enter each binary log, and from this size on they
+/// fill several files of it, so the run asks where it cannot see the disks.
+const LARGE_COPY_BYTES: u64 = 10_000_000_000;
 
 /// The free disk space, in bytes, that the plan may need on a node.
 pub(super) fn needed(plan: &Plan) -> u64 {
@@ -43,14 +49,23 @@ fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
         }
     }
     if !hidden.is_empty() {
-        let verdict = if needed < NEGLIGIBLE_BYTES { Verdict::Limited } else { Verdict::Warned };
         let need = match input.plan.needs().filter(|it| it.only_saves_time).map(|it| it.sort_bytes).max() {
             Some(sorted) => format!("The plan may need {}, up to {} of it under `tmpdir`.", size(needed), size(sorted)),
             None => format!("The plan may need {}.", size(needed)),
         };
         let saw = format!("How much disk is free on {} could not be seen. {need}", hidden.join(", "));
         let brief = Some(format!("Free disk space is unknown. {need}"));
-        notes.findings.push(Finding { brief, ..Finding::new(CHECK.name, verdict, saw, CHECK_DISK_ADVICE) });
+        let (plan, question) = (input.plan, SiteQuestion::DiskSpace);
+        let copied: u64 =
+            plan.statements.iter().filter(|it| it.method().swaps()).filter_map(|it| it.estimate.bytes).sum();
+        let finding = match copied > LARGE_COPY_BYTES {
+            _ if needed < NEGLIGIBLE_BYTES || question.is_answered(plan) => {
+                Finding { brief, ..Finding::note(CHECK.name, ReasonCode::AnsweredForSite, saw, CHECK_DISK_ADVICE) }
+            }
+            true if notes.stage != Stage::Plan => question.ask(plan, CHECK.name, saw, CHECK_DISK_ADVICE),
+            _ => Finding { brief, ..Finding::note(CHECK.name, ReasonCode::LittleDisk, saw, CHECK_DISK_ADVICE) },
+        };
+        notes.findings.push(finding);
     }
 }
 
@@ -61,11 +76,11 @@ fn inspect_tmpdir(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
         let too_large = input.plan.needs().filter(|needs| needs.sort_bytes > free);
         let Some((can_go, bytes)) = too_large.map(|it| (it.only_saves_time, it.sort_bytes)).max() else { continue };
         let (free, needed) = (size(free), size(bytes));
-        notes.add(
-            if can_go { Verdict::Failed } else { Verdict::Warned },
-            Some(name),
-            format!("Node {name} has {free} free under `tmpdir`, and sorting the new indexes may need {needed}."),
-            "Name a folder on a larger disk with SET GLOBAL innodb_tmpdir.",
-        );
+        let saw = format!("Node {name} has {free} free under `tmpdir`, and sorting the new indexes may need {needed}.");
+        let advice = "Name a folder on a larger disk with SET GLOBAL innodb_tmpdir.";
+        match can_go {
+            true => notes.fail(name, saw, advice),
+            false => notes.note(ReasonCode::LittleDisk, Some(name), saw, advice),
+        }
     }
 }

@@ -44,6 +44,7 @@ use serde::{Deserialize, Serialize};
 use super::Plan;
 use super::facts::{NodeFacts, NodeObservation, TableName, Unseen, seen_nodes};
 use crate::groups::grouped;
+use crate::reason_code::{Consequence, ReasonCode};
 
 /// When a check runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -99,15 +100,33 @@ impl Finding {
         Self { check, verdict, node: None, saw, advice, brief: None, is_question: false }
     }
 
-    /// A harm that the run would do. It fails the check unless the user has accepted `code`.
-    pub(crate) fn harm(check: &str, plan: &Plan, code: &str, saw: impl Into<String>, advice: &str) -> Self {
-        match plan.accepts(code) {
-            true => Self::new(check, Verdict::Warned, saw, advice),
-            false => {
-                let advice = format!("{advice} To go on as it is: --accept {code}.");
-                Self { is_question: true, ..Self::new(check, Verdict::Failed, saw, advice) }
+    /// A note of a check. Its row in the table of codes gives the verdict, so a harm fails the check.
+    pub(crate) fn note(check: &str, code: ReasonCode, saw: impl Into<String>, advice: impl Into<String>) -> Self {
+        match code.consequence() {
+            Consequence::Explanation => Self::new(check, Verdict::Limited, saw, advice),
+            Consequence::Notice | Consequence::BeyondReach => Self::new(check, Verdict::Warned, saw, advice),
+            Consequence::Harm => {
+                let advice = format!("{} To go on as it is: --accept {}.", advice.into(), code.accept_code());
+                Self { is_question: true, ..Self::new(check, Verdict::Failed, saw, advice.trim_start()) }
             }
         }
+    }
+
+    /// A harm that the run would do. It fails the check unless the user has accepted it.
+    pub(crate) fn harm(check: &str, plan: &Plan, code: ReasonCode, saw: impl Into<String>, advice: &str) -> Self {
+        match plan.accepts(code.accept_code()) {
+            true => Self::new(check, Verdict::Warned, saw, advice),
+            false => Self::note(check, code, saw, advice),
+        }
+    }
+
+    /// The same as a warning, for a failure of something that the plan does not do.
+    pub(crate) fn waived(self) -> Self {
+        Self { verdict: self.verdict.min(Verdict::Warned), ..self }
+    }
+
+    pub(crate) fn on(self, node: &str) -> Self {
+        Self { node: Some(node.to_owned()), ..self }
     }
 }
 
@@ -189,8 +208,13 @@ impl Notes<'_> {
         self.add(Verdict::Failed, Some(node), saw, advice);
     }
 
-    fn warn(&mut self, node: &str, saw: impl Into<String>, advice: impl Into<String>) {
-        self.add(Verdict::Warned, Some(node), saw, advice);
+    fn note(&mut self, code: ReasonCode, node: Option<&str>, saw: impl Into<String>, advice: impl Into<String>) {
+        let node = node.map(ToOwned::to_owned);
+        self.findings.push(Finding { node, ..Finding::note(self.check, code, saw, advice) });
+    }
+
+    fn harm(&mut self, plan: &Plan, code: ReasonCode, saw: impl Into<String>, advice: &str) {
+        self.findings.push(Finding::harm(self.check, plan, code, saw, advice));
     }
 
     /// Reports that `what` could not be read, with one finding for all nodes that share a cause.

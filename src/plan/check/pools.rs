@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use super::{Check, CheckInput, Inspect, Notes, STAGES_BEFORE_RUN, Verdict};
+use super::{Check, CheckInput, Inspect, Notes, STAGES_BEFORE_RUN};
 use crate::plan::AfterDrainTimeout;
+use crate::reason_code::ReasonCode;
 
 pub(super) const CHECK: Check = Check {
     name: "pools",
@@ -19,9 +20,9 @@ fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
     }
     if policy.move_pools {
         let saw = "Each drain closes connections that are in use, between two of their transactions (move_pools).";
-        let advice = "The next request on each fails, unless the pool tests before every use. HikariCP needs \
-                      -Dcom.zaxxer.hikari.aliveBypassWindowMs=0 for that. `--method shadow-table` closes none.";
-        notes.add(Verdict::Warned, None, saw, advice);
+        let advice = "The next request on each fails, unless the pool tests before every use (docs/deploy/connections.md). \
+                      `--method shadow-table` closes none.";
+        notes.note(ReasonCode::PoolConnections, None, saw, advice);
         return;
     }
     let stays = match (policy.close_unused, policy.after_drain_timeout) {
@@ -45,8 +46,7 @@ fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
     let (means, advice) = if policy.close_unused.is_some() {
         (
             "Such a connection is closed when its node is drained (close_unused), if this account may close it.",
-            "A pool that tests it before its next use notices nothing: HikariCP, Rails and ProxySQL do, SQLAlchemy with \
-             pool_pre_ping=True, Django with CONN_HEALTH_CHECKS=True. Without a test the next statement on it fails.",
+            "A pool that tests it before its next use notices nothing. Without a test the next statement on it fails.",
         )
     } else {
         (
@@ -54,5 +54,5 @@ fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
             "Let the pool renew its connections more often than that, or take close_unused = \"never\" out of [policy].",
         )
     };
-    notes.add(Verdict::Warned, None, format!("{seen} {means}"), advice);
+    notes.note(ReasonCode::PoolConnections, None, format!("{seen} {means}"), advice);
 }

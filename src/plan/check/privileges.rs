@@ -10,6 +10,7 @@ use crate::plan::facts::NodeFacts;
 use crate::plan::privileges::routine_word;
 use crate::plan::{AfterDrainTimeout, Level, Method, Need, PlannedStatement, When};
 use crate::quirk::Quirk;
+use crate::reason_code::ReasonCode;
 
 pub(super) const CHECK: Check = Check {
     name: "privileges",
@@ -71,8 +72,6 @@ fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
     }
     for ((on, account), lack) in found.missing {
         let what = format!("{} ON {on}", lack.privileges.join(", "));
-        // A read-only account can plan. Only running the plan needs these privileges.
-        let verdict = if notes.stage == Stage::Plan { Verdict::Warned } else { Verdict::Unseen };
         // A read-only account should stay read-only.
         let advice = match input.seen().any(|(_, facts)| facts.account == account && is_read_only(facts)) {
             true => "This account is read-only. Name one that may change the schema in schema.toml: change_defaults_file. `schema init \
@@ -80,16 +79,16 @@ fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
                 .to_owned(),
             false => format!("GRANT {what} TO {account}; docs/deploy/privileges-and-security.md lists what each command needs."),
         };
-        notes.add(
-            verdict,
-            None,
-            format!("{account} lacks {what} on {}.{}", lack.nodes.join(", "), lack.why.concat()),
-            advice,
-        );
+        let saw = format!("{account} lacks {what} on {}.{}", lack.nodes.join(", "), lack.why.concat());
+        match notes.stage {
+            // A read-only account can plan. Only running the plan needs these privileges.
+            Stage::Plan => notes.note(ReasonCode::PrivilegeMissing, None, saw, advice),
+            _ => notes.add(Verdict::Unseen, None, saw, advice),
+        }
     }
     for (index, why, account) in found.unknown {
-        notes.add(
-            Verdict::Warned,
+        notes.note(
+            ReasonCode::PrivilegeMissing,
             None,
             format!("Whether {account} may run statement {index} is unknown: it depends on {why}."),
             "If a privilege is missing, the server refuses the statement before it changes anything.",

@@ -2,6 +2,7 @@
 
 use super::{ALL_STAGES, Check, CheckInput, Inspect, Notes};
 use crate::plan::stays_primary;
+use crate::reason_code::ReasonCode;
 
 pub(crate) const QUORUM: &str = "quorum";
 
@@ -38,7 +39,7 @@ fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
             if input.plan.without.is_empty() {
                 notes.fail(name, saw, advice);
             } else {
-                notes.warn(name, saw, advice);
+                notes.note(ReasonCode::NodeAway, Some(name), saw, advice);
             }
         }
     }

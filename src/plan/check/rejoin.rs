@@ -1,9 +1,8 @@
 //! A node that restarts during a conversion window has lost `slave_type_conversions`. It applies what it has missed before anybody
 //! can set it again, fails with error 1677, and is voted out (measured on 10.11.19). Only its option file prevents that.
 
-use super::{Check, CheckInput, Finding, Inspect, Notes, STAGES_BEFORE_RUN, Verdict};
-use crate::plan::Override;
-use crate::reason_code::CONVERSION_WINDOW;
+use super::{Check, CheckInput, Inspect, Notes, STAGES_BEFORE_RUN};
+use crate::reason_code::ReasonCode;
 
 pub(super) const CHECK: Check = Check {
     name: "rejoin",
@@ -26,9 +25,6 @@ fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
         let advice = format!(
             "To prevent that, put slave_type_conversions={setting} into each node's option file until the run ends, and SET GLOBAL it."
         );
-        notes.findings.push(match input.plan.wanted {
-            Override::Rsu => Finding::new(CHECK.name, Verdict::Warned, saw, advice),
-            _ => Finding::harm(CHECK.name, input.plan, CONVERSION_WINDOW, saw, &advice),
-        });
+        notes.harm(input.plan, ReasonCode::ConversionWindow, saw, &advice);
     }
 }

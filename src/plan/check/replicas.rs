@@ -1,6 +1,7 @@
 //! Warns of asynchronous replicas: each gets an RSU statement only when the node that it reads from runs it.
 
 use super::{Check, CheckInput, Inspect, Notes, STAGES_BEFORE_RUN};
+use crate::reason_code::ReasonCode;
 
 pub(super) const CHECK: Check = Check {
     name: "replicas",
@@ -17,21 +18,21 @@ fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
         match &facts.replicas {
             Ok(replicas) => {
                 for replica in replicas {
-                    notes.warn(
-                        name,
+                    notes.note(
+                        ReasonCode::LogReaders,
+                        Some(name),
                         format!(
                             "A replica ({}@{}) reads the binary log of node {name}: it gets the statement when that \
                              node changes, in a GTID domain of its own.",
                             replica.user, replica.host
                         ),
-                        "Do not move it to another node during the roll. With slave_parallel_threads it needs \
-                         slave_parallel_mode=minimal meanwhile: else it applies domains side by side. It must have no \
-                         DO_DOMAIN_IDS.",
+                        "Do not move it to another node during the roll.",
                     );
                 }
             }
-            Err(unseen) => notes.warn(
-                name,
+            Err(unseen) => notes.note(
+                ReasonCode::LogReaders,
+                Some(name),
                 format!("Whether replicas read the binary log of node {name} could not be seen: {unseen}."),
                 unseen.grant.clone().unwrap_or_default(),
             ),

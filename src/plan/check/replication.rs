@@ -1,9 +1,10 @@
 //! Checks the settings that act only on replicated statements. The rehearsal runs outside of replication, and misses them.
 //! Also checks that replication into the cluster can be stopped around DDL.
 
-use super::{Check, CheckInput, Inspect, Notes, STAGES_BEFORE_RUN, Verdict, has_privilege};
+use super::{Check, CheckInput, Finding, Inspect, Notes, STAGES_BEFORE_RUN, Verdict, has_privilege};
 use crate::plan::analyze::wsrep_mode::{ROW_FORMAT_ONLY, is_never_in_row_format};
 use crate::plan::{Level, Method, PlannedStatement};
+use crate::reason_code::ReasonCode;
 
 /// The `--accept` code for DDL although the account cannot stop a node's SQL thread.
 pub(crate) const REPLICATION_STOPS: &str = "replication-stops";
@@ -59,19 +60,18 @@ fn inspect_sql_threads(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
         let mut lacking = vec!["REPLICATION SLAVE ADMIN", "SLAVE MONITOR"];
         lacking.retain(|privilege| !has_privilege(facts, privilege, &Level::Everything));
         if lacking.is_empty() {
-            notes.warn(name, format!("{saw} The run stops its SQL thread around DDL, and starts it again."), "");
+            notes.note(
+                ReasonCode::SqlThreadPaused,
+                Some(name),
+                format!("{saw} The run stops its SQL thread around DDL, and starts it again."),
+                "",
+            );
             continue;
         }
-        let verdict = if input.plan.accepts(REPLICATION_STOPS) { Verdict::Warned } else { Verdict::Failed };
         let saw = format!(
             "{saw} DDL can end its SQL thread and make it skip a transaction, and the account may not stop that thread."
         );
-        let advice = format!(
-            "GRANT {} ON *.* TO {}. {STOP_THREADS_YOURSELF} Or take the risk: \
-             --accept {REPLICATION_STOPS}.",
-            lacking.join(", "),
-            facts.account
-        );
-        notes.add(verdict, Some(name), saw, advice);
+        let advice = format!("GRANT {} ON *.* TO {}. {STOP_THREADS_YOURSELF}", lacking.join(", "), facts.account);
+        notes.findings.push(Finding::harm(CHECK.name, input.plan, ReasonCode::ReplicationStops, saw, &advice).on(name));
     }
 }

@@ -1,13 +1,11 @@
 //! Checks that all nodes run the same server, provider and protocol. A mixed cluster is in the middle of an upgrade.
 //! Also names the bugs of this version that the plan can meet under the nodes' settings.
 
-use super::{ALL_STAGES, Check, CheckInput, Inspect, Notes, Stage, Verdict, has_privilege};
+use super::{ALL_STAGES, Check, CheckInput, Finding, Inspect, Notes, Stage, has_privilege};
 use crate::plan::facts::NodeFacts;
 use crate::plan::{Level, Method};
 use crate::quirk::Quirk;
-
-/// The `--accept` code for a shadow table although the audit plugin can crash a node.
-const AUDIT_CRASH: &str = "audit-crash";
+use crate::reason_code::ReasonCode;
 
 pub(super) const CHECK: Check = Check {
     name: "versions",
@@ -48,12 +46,25 @@ fn warn_of_purge(input: &CheckInput<'_>, reference: &NodeFacts, notes: &mut Note
              purge, and fill its memory.",
             reference.version
         );
-        let advice = if ["RELOAD", "LOCK TABLES"].iter().all(|it| has_privilege(reference, it, &Level::Everything)) {
-            "The run prevents that by pausing purge during its statements."
-        } else {
-            "The run can prevent that only with RELOAD, and LOCK TABLES on the journal's database."
-        };
-        notes.add(Verdict::Warned, None, saw, advice);
+        // The journal's database is not known here, so a grant on any database counts. A pause that fails is reported by the run.
+        let may_lock = has_privilege(reference, "LOCK TABLES", &Level::Everything)
+            || reference
+                .grants
+                .iter()
+                .any(|grant| grant.privileges.iter().any(|it| it == "LOCK TABLES" || it == "ALL PRIVILEGES"));
+        if may_lock && has_privilege(reference, "RELOAD", &Level::Everything) {
+            notes.note(
+                ReasonCode::PurgePaused,
+                None,
+                saw,
+                "The run prevents that by pausing purge during its statements.",
+            );
+            return;
+        }
+        let advice = "The run can prevent that only with RELOAD, and LOCK TABLES on the journal's database.";
+        let finding = Finding::harm(CHECK.name, input.plan, ReasonCode::PurgeStops, saw, advice);
+        // The run may use another account than the plan.
+        notes.findings.push(if notes.stage == Stage::Plan { finding.waived() } else { finding });
     }
 }
 
@@ -69,14 +80,8 @@ fn ask_about_audit(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
         "server_audit_events includes queries on {nodes}. On this version, the audit plugin can then crash a node \
          during the cut-over of a shadow table."
     );
-    if input.plan.accepts(AUDIT_CRASH) {
-        notes.add(Verdict::Warned, None, saw, "");
-    } else {
-        let advice = format!(
-            "SET GLOBAL server_audit_events = 'CONNECT' there until the run has ended, or add --accept {AUDIT_CRASH}."
-        );
-        notes.add(Verdict::Failed, None, saw, advice);
-    }
+    let advice = "SET GLOBAL server_audit_events = 'CONNECT' there until the run has ended.";
+    notes.harm(input.plan, ReasonCode::AuditCrash, saw, advice);
 }
 
 /// An empty list of events stands for all.

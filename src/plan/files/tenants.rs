@@ -9,9 +9,10 @@ use crate::ddl::ast::{Body, Class, Kind, Scope};
 use crate::dml::SessionUse;
 use crate::migration::{Direction, Text};
 use crate::plan::analyze::autocommit::is_autocommit;
-use crate::plan::check::{Finding, Verdict};
+use crate::plan::check::Finding;
 use crate::plan::facts::TableName;
 use crate::plan::{Plan, StatementRole, role};
+use crate::reason_code::ReasonCode;
 use crate::sql::{Dialect, Statement, quote_name};
 
 /// The check that names tenants whose tables are not like those of the others.
@@ -112,7 +113,7 @@ pub(crate) fn differences(plan: &Plan, definitions: &BTreeMap<TableName, String>
             kinds.sort_by_key(|tenants| (std::cmp::Reverse(tenants.len()), tenants[0]));
             let (usual, others) = (kinds[0][0], kinds[1..].concat().join(", "));
             let saw = format!("The table `{table}` is not the same in {others} as in {usual}.");
-            Finding::new(TENANTS_DIFFER, Verdict::Warned, saw, "Each tenant is planned on its own tables.")
+            Finding::note(TENANTS_DIFFER, ReasonCode::TenantsDiffer, saw, "Each tenant is planned on its own tables.")
         })
         .collect()
 }

@@ -15,8 +15,10 @@ pub fn alternatives(statement: &Statement, appended: Option<(String, Judgement)>
         _ => return Vec::new(),
     };
     let mut found: Vec<Reason> = appended.map(append_members_advice).into_iter().collect();
-    let in_steps =
-        alter.operations().filter_map(expand_contract_advice).map(|text| Reason::new("expand-and-contract", text));
+    let in_steps = alter
+        .operations()
+        .filter_map(expand_contract_advice)
+        .map(|text| Reason::new(ReasonCode::ExpandAndContract, text));
     found.extend(in_steps);
     found.dedup();
     found
@@ -47,14 +49,14 @@ pub(crate) fn convert_engine_first(analysis: &Analysis) -> Option<Reason> {
 fn delete_instead_advice() -> Reason {
     let text = "DELETE FROM empties the table without a stall, a large one in chunks. Unlike TRUNCATE it fires triggers \
                 and cascades, and keeps the AUTO_INCREMENT counter.";
-    Reason::new("delete-instead", text)
+    Reason::new(ReasonCode::DeleteInstead, text)
 }
 
 /// The advice to rename a table now and drop it later. Deleting its files stalls just as long then, but at a quiet hour.
 fn drop_later_advice() -> Reason {
     let text = "RENAME TABLE hides the table at once without a long stall. Drop it later, at a quiet hour: the drop \
                 stalls writes as long as now.";
-    Reason::new("rename-now-remove-later", text)
+    Reason::new(ReasonCode::RenameNowRemoveLater, text)
 }
 
 /// The advice to append new ENUM or SET members, which leaves the numbers of the old ones unchanged.

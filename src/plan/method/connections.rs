@@ -55,7 +55,7 @@ impl Connections {
             let roll = decide(Override::Rsu);
             if roll.method == Method::Rsu && !roll.guarded {
                 let Some(why) = against_roll else {
-                    let reason = Reason::new("roll-avoids-hang", format!("{COULD_HANG} So it rolls."));
+                    let reason = Reason::new(ReasonCode::RollAvoidsHang, format!("{COULD_HANG} So it rolls."));
                     return Decision { reasons: vec![reason], ..roll };
                 };
                 let copy = decide(Override::ShadowTable);

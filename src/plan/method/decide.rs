@@ -78,6 +78,11 @@ pub struct Decision {
 }
 
 impl Decision {
+    /// Refuses a statement until the user has accepted a harm.
+    pub(crate) fn asking(harm: ReasonCode, text: String) -> Self {
+        Self { open: vec![harm.accept_code().to_owned()], ..Self::new(Method::Refuse, vec![Reason::new(harm, text)]) }
+    }
+
     pub(crate) fn new(method: Method, reasons: Vec<Reason>) -> Self {
         Self { method, reasons, conditions: Vec::new(), alternatives: Vec::new(), open: Vec::new(), guarded: false }
     }
@@ -148,18 +153,18 @@ fn toi_verdict(question: &Question) -> Suitability {
         let text = "TOI runs it on all nodes at the same point of the replication order. Writes wait for a moment. \
                     Without a quiet moment, transactions and SELECTs on the table fail with error 1213 and must be retried; \
                     the server retries single writes itself, unless wsrep_retry_autocommit is 0.";
-        return Suitability::yes(Reason::new("toi-brief", text));
+        return Suitability::yes(Reason::new(ReasonCode::ToiBrief, text));
     }
     let wait = format!("about {}, at worst {}", seconds(stall), seconds(worst));
     let allowed = seconds(limit);
     if worst <= limit {
         let text = format!("In TOI the cluster's writes wait {wait}; the policy allows {allowed}.");
-        return Suitability::yes(Reason::new("stall-within-policy", text));
+        return Suitability::yes(Reason::new(ReasonCode::StallWithinPolicy, text));
     }
     let (worst, allowed) = format_time_and_limit(worst, limit);
     let wait = format!("about {}, at worst {worst}", seconds(stall));
     let text = format!("In TOI all writes of the cluster would wait {wait}; the policy allows {allowed}.");
-    Suitability::no(Reason::new("stall-over-policy", text)).with_conditions(vec![write_stall(&wait)])
+    Suitability::no(Reason::new(ReasonCode::StallOverPolicy, text)).with_conditions(vec![write_stall(&wait)])
 }
 
 /// Formats a time and the limit that it exceeds. Uses milliseconds where rounding would make them look equal.
@@ -186,7 +191,7 @@ fn rsu_verdict(question: &Question) -> Suitability {
             question.policy.min_serving
         );
         // No `--accept` overrides this: the last serving nodes are never drained.
-        return Suitability::no(Reason::new("too-few-nodes", text));
+        return Suitability::no(Reason::new(ReasonCode::TooFewNodes, text));
     }
     if let Some(misfits) = question.misfits {
         // No `--accept` overrides incompatible rows: RSU would stop after its first node.
@@ -200,7 +205,7 @@ fn rsu_verdict(question: &Question) -> Suitability {
     }
     match question.rsu.verdict {
         Verdict::Safe => Suitability::yes(Reason::new(
-            "roll-safe",
+            ReasonCode::RollSafe,
             "The old and the new schema are compatible, so RSU changes one node after the other, out of rotation, \
              while the others serve.",
         )),
@@ -214,7 +219,7 @@ fn rsu_verdict(question: &Question) -> Suitability {
                     .to_owned(),
             });
             let text = "RSU is not safe: replication breaks while nodes have different schemas.";
-            Suitability::no(Reason::new("roll-unsafe", text)).with_conditions(all)
+            Suitability::no(Reason::new(ReasonCode::RollUnsafe, text)).with_conditions(all)
         }
     }
 }
@@ -233,7 +238,7 @@ fn conditional_rsu_verdict(question: &Question) -> Suitability {
     }
     if unaccepted_codes(&question.rsu.conditions, question.accepted).next().is_none() {
         let text = "RSU is safe under the conditions that you accepted with --accept.";
-        return Suitability::yes(Reason::new("roll-conditions-accepted", text)).with_conditions(conditions);
+        return Suitability::yes(Reason::new(ReasonCode::RollConditionsAccepted, text)).with_conditions(conditions);
     }
     let accepts = |code: &str| question.accepted.iter().any(|accepted| accepted == code);
     let unasked =
@@ -243,7 +248,7 @@ fn conditional_rsu_verdict(question: &Question) -> Suitability {
             question.rejections.iter().filter(unasked),
             question.roll_seconds.map(seconds),
         );
-        let reason = Reason::new(WRITES_REJECTED, format!("RSU would make valid statements fail. {text}"));
+        let reason = Reason::new(ReasonCode::WritesRejected, format!("RSU would make valid statements fail. {text}"));
         let condition = Condition { code: WRITES_REJECTED.to_owned(), text };
         return Suitability::no(reason).with_conditions(conditions.into_iter().chain([condition]).collect());
     }
@@ -269,11 +274,11 @@ pub(in crate::plan) fn shadow_table_reason() -> Reason {
     let text = "A shadow table with the new definition is backfilled while triggers mirror each write into it. Then one RENAME swaps \
                 it in. Triggers and foreign keys stay in force. A write that the new definition cannot hold fails from the start. \
                 Transactions must be retried after 1213, and with innodb_snapshot_isolation after 1020 too.";
-    Reason::new("copied-beside", text)
+    Reason::new(ReasonCode::CopiedBeside, text)
 }
 
 fn no_shadow_table(why: &str) -> Reason {
-    Reason::new("no-shadow-table", format!("The table cannot be copied to a shadow table. {why}"))
+    Reason::new(ReasonCode::NoShadowTable, format!("The table cannot be copied to a shadow table. {why}"))
 }
 
 fn leave_out_method() -> Reason {
@@ -296,7 +301,7 @@ fn reject_if_forbidden(question: &Question, way: Strategy, answer: Suitability) 
         return answer;
     }
     let text = format!("The policy forbids the method `{}` (forbid).", way.name());
-    Suitability::no(Reason::new("way-forbidden", text))
+    Suitability::no(Reason::new(ReasonCode::WayForbidden, text))
 }
 
 fn automatic(question: &Question, toi: Suitability, rsu: Suitability) -> Decision {
@@ -305,7 +310,7 @@ fn automatic(question: &Question, toi: Suitability, rsu: Suitability) -> Decisio
     let toi = match toi.acceptable && question.needs_fence && (rsu.guarded || rsu.reason.code == WRITES_REJECTED) {
         true => {
             let text = "A write just before the conversion in TOI would reach one node only.";
-            Suitability::no(Reason::new("toi-unfenced", text))
+            Suitability::no(Reason::new(ReasonCode::ToiUnfenced, text))
         }
         false => toi,
     };
@@ -335,7 +340,7 @@ fn automatic(question: &Question, toi: Suitability, rsu: Suitability) -> Decisio
         let open_ones = rsu.conditions.iter().filter(|it| codes.contains(&it.code) && it.code != WRITES_REJECTED);
         let stated = String::from_iter(open_ones.map(|condition| format!(" {}", condition.text)));
         alternatives.push(Reason::new(
-            "accept-conditions",
+            ReasonCode::AcceptConditions,
             format!(
                 "Roll it with RSU once the application meets the conditions: add {}.{stated}",
                 accept_options(&codes)
@@ -369,13 +374,13 @@ fn overridden(question: &Question, method: Method, answer: Suitability) -> Decis
         Method::ShadowTable => "shadow-table",
         _ => "toi",
     };
-    let asked = Reason::new("method-override", format!("--method {wanted} was given."));
+    let asked = Reason::new(ReasonCode::MethodOverride, format!("--method {wanted} was given."));
     let hopeless = !answer.acceptable && answer.conditions.is_empty();
     if hopeless || !open.is_empty() {
         let mut alternatives = Vec::new();
         if !hopeless {
             alternatives.push(Reason::new(
-                "accept-conditions",
+                ReasonCode::AcceptConditions,
                 format!("To do it anyway, accept each condition by its code: {}.", accept_options(&open)),
             ));
         }
@@ -530,7 +535,7 @@ mod tests {
         check(Case { rsu: rsu(), kept, accepted, ..Case::default() }, Method::Rsu, "roll-guarded");
         check(Case { rsu: rsu(), kept, accepted: both, ..Case::default() }, Method::Rsu, "roll-conditions-accepted");
         // If the account may not create triggers, consent is still required.
-        let unguardable = Some(Reason::new("no-guards", "The account lacks TRIGGER."));
+        let unguardable = Some(Reason::new(ReasonCode::NoGuards, "The account lacks TRIGGER."));
         check(Case { rsu: rsu(), kept: both, unguardable, ..Case::default() }, Method::Refuse, "roll-conditions-open");
         let forbid = vec![Strategy::Guards];
         check(Case { rsu: rsu(), kept: both, forbid, ..Case::default() }, Method::Refuse, "roll-conditions-open");
@@ -563,7 +568,7 @@ mod tests {
     #[test]
     fn no_word_accepts_away_what_the_rows_have_against_a_roll() {
         let rsu = || compatibility(Verdict::Conditional, &["ascii-only"]);
-        let misfits = || Some(Reason::new("rows-misfit", ""));
+        let misfits = || Some(Reason::new(ReasonCode::RowsMisfit, ""));
         let accepted: &[&str] = &["ascii-only"];
         for wanted in [Override::Auto, Override::Rsu] {
             check(Case { rsu: rsu(), wanted, accepted, ..Case::default() }, Method::Rsu, "roll-conditions-accepted");

@@ -9,6 +9,7 @@ use crate::ddl::{Guard, Reason, parse};
 use crate::plan::check::missing_privilege;
 use crate::plan::facts::{NodeFacts, TableName};
 use crate::plan::{GuardObject, TableGuards, TriggerKind, needs};
+use crate::reason_code::ReasonCode;
 use crate::sql::{Dialect, quote_name as quote};
 
 impl TableGuards {
@@ -74,7 +75,7 @@ impl TableGuards {
             quote(&table.database),
             quote(&table.table)
         );
-        let reason = |text: String| Reason::new("no-guards", text);
+        let reason = |text: String| Reason::new(ReasonCode::NoGuards, text);
         if let Some(why) = facts.why_triggers_misfire() {
             return Some(reason(format!("Triggers cannot guarantee them: {why}.")));
         }

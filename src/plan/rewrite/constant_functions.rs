@@ -9,6 +9,7 @@ use crate::ddl::Reason;
 use crate::ddl::ast::{Kind, Statement};
 use crate::dml::SessionUse;
 use crate::plan::side_effect;
+use crate::reason_code::ReasonCode;
 use crate::sql::{Cursor, Dialect, body, replaced, tokens};
 
 /// The functions so far that have no parameter, and return one expression that reads no table, variable or clock.
@@ -34,7 +35,7 @@ impl ConstantFunctions {
         self.expressions.remove(&name);
         if self.called.contains(&name) {
             let text = "A variable was set by this function, and a roll or a resumed run sets it again. Drop it in a later migration.";
-            return Some(Reason::new("query-refused", text));
+            return Some(Reason::new(ReasonCode::QueryRefused, text));
         }
         self.expressions.extend(expression(text, dialect).map(|expression| (name, expression.to_owned())));
         None

@@ -4,6 +4,7 @@ use crate::ddl::ast::{Body, CreateSource, CreateTable, KeyType, Statement};
 use crate::ddl::model::{BaseType, Column, ColumnDefault, Table, same_name};
 use crate::ddl::rewrite::safe_conversions::may_be_misprinted;
 use crate::ddl::{DeterministicRewrite, Reason};
+use crate::reason_code::ReasonCode;
 use crate::sql::{Dialect, Span, Token, find_outside, tokens};
 
 /// The definition and the query of a CREATE TABLE .. SELECT.
@@ -48,7 +49,7 @@ pub(crate) fn refuse_ignore_or_replace(tree: &Statement, text: &str, dialect: Di
     let text = format!(
         "CREATE TABLE .. {word} SELECT can cost the cluster a node. Create the table first, and fill it by INSERT IGNORE or REPLACE."
     );
-    Some(Reason::new("rows-differ", text))
+    Some(Reason::new(ReasonCode::RowsDiffer, text))
 }
 
 /// Refuses a CREATE TABLE .. SELECT that may inherit a member or a default which SHOW CREATE TABLE prints inexactly. The
@@ -76,7 +77,7 @@ pub(crate) fn refuse_inexact_inheritance<'t>(
          cluster a node. Create the table first, and fill it by INSERT .. SELECT.",
         column.name
     );
-    Some(Reason::new("rows-differ", text))
+    Some(Reason::new(ReasonCode::RowsDiffer, text))
 }
 
 /// Refuses a CREATE TABLE .. SELECT that declares what SHOW CREATE TABLE does not print, since the other nodes get that text.
@@ -93,7 +94,7 @@ pub(crate) fn refuse_unprinted_attributes(tree: &Statement, has_own_stopwords: b
     let text = format!(
         "CREATE TABLE .. SELECT does not replicate {what}. Create the table first, and fill it by INSERT .. SELECT."
     );
-    Some(Reason::new("rows-differ", text))
+    Some(Reason::new(ReasonCode::RowsDiffer, text))
 }
 
 /// Whether a CREATE TABLE .. SELECT may bring rows with it; `None` for other statements.

@@ -12,6 +12,7 @@ use crate::ddl::{
 use crate::plan::analyze::analysis::Replacements;
 use crate::plan::facts::{TableFacts, TableName};
 use crate::plan::{Analysis, Keeps};
+use crate::reason_code::ReasonCode;
 use crate::sql::{Dialect, quote_name, spliced};
 use crate::text::shell_word;
 
@@ -39,7 +40,7 @@ impl Keeps {
             "`{name}` is kept until {until}. `schema restore {}` brings it back with its data.",
             shell_word(name)
         );
-        Reason::new("kept", text)
+        Reason::new(ReasonCode::Kept, text)
     }
 }
 

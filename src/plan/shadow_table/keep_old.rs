@@ -18,7 +18,7 @@ pub(in crate::plan) fn swap_back_reason(swap: &RevertibleSwap) -> Reason {
 
 pub(in crate::plan) fn not_kept_reason(why: &str) -> Reason {
     Reason::new(
-        "old-not-kept",
+        ReasonCode::OldNotKept,
         format!("The old table is not kept, so `schema revert` would copy the rows back. {why}"),
     )
 }

@@ -14,7 +14,7 @@ pub(in crate::plan) fn reason_to_prefer_copy(analysis: &Analysis, situation: &Si
     // Whoever accepts the conditions of a roll has chosen it.
     let is_chosen = rolling.compatibility.conditions.iter().any(|condition| situation.accepts(&condition.code))
         || situation.accepts(WRITES_REJECTED) && !situation.assumes_consent;
-    let safer = |text: &str| Some(Reason::new("copy-is-safer", text));
+    let safer = |text: &str| Some(Reason::new(ReasonCode::CopyIsSafer, text));
     if rolling.window.is_some() && !is_chosen {
         safer("A roll would need a conversion window, in which a node that restarts is voted out.")
     } else if !rolling.rejections.is_empty() && !is_chosen {
@@ -24,6 +24,6 @@ pub(in crate::plan) fn reason_to_prefer_copy(analysis: &Analysis, situation: &Si
             format!("{why}, so the table is copied. A roll would spare clients a second write for each of theirs.");
         Some(Reason::new(ReasonCode::CannotRoll, text))
     } else {
-        saved.is_some_and(Method::swaps).then(|| Reason::new("as-saved", "The saved plan has a copy."))
+        saved.is_some_and(Method::swaps).then(|| Reason::new(ReasonCode::AsSaved, "The saved plan has a copy."))
     }
 }

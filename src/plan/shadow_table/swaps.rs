@@ -241,10 +241,11 @@ fn refuse_key_gap(
     situation: &Situation<'_>,
 ) {
     let Some(KeyGap { name, foreign_key, again, .. }) = prolonged_key_gap(analyses, decisions, at) else { return };
-    let (code, what, harm) = match foreign_key.is_some() {
-        true => (FOREIGN_KEY_GAP, "foreign key", "orphans meanwhile, and deletes would not cascade"),
-        false => (UNIQUE_KEY_GAP, "unique index", "duplicates meanwhile"),
+    let (gap, what, harm) = match foreign_key.is_some() {
+        true => (ReasonCode::ForeignKeyGap, "foreign key", "orphans meanwhile, and deletes would not cascade"),
+        false => (ReasonCode::UniqueKeyGap, "unique index", "duplicates meanwhile"),
     };
+    let code = gap.accept_code();
     if situation.accepts(code) || decisions[at..=again].iter().any(|it| it.method == Method::Refuse) {
         return;
     }
@@ -257,8 +258,7 @@ fn refuse_key_gap(
          --accept {code}.",
         analyses[again].index
     );
-    let refusal = Decision::new(Method::Refuse, vec![Reason::new(code, text)]);
-    decisions[at] = Decision { open: vec![code.to_owned()], ..refusal };
+    decisions[at] = Decision::asking(gap, text);
 }
 
 /// The decision for each statement of a common swap.
@@ -269,7 +269,7 @@ fn shared_swap_decision(analyses: &[Analysis], members: &RangeInclusive<usize>, 
             ReasonCode::ChangedTogether,
             format!("{span} take effect in one swap, so the key is never off."),
         ),
-        false => Reason::new("one-copy", format!("{span} change the same table, and share one copy.")),
+        false => Reason::new(ReasonCode::OneCopy, format!("{span} change the same table, and share one copy.")),
     };
     Decision::new(Method::ShadowTable, vec![reason, shadow_table_reason()])
 }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::ddl::{Condition, Reason};
 use crate::plan::facts::TableName;
 use crate::plan::{Execution, IfWritten, Plan, PlannedStatement, WRITES_REJECTED, Watch};
+use crate::reason_code::{Consequence, ReasonCode};
 use crate::text::seconds;
 
 /// What it takes to create one trigger on one node, with the checks around it (measured on 10.11.19, on loopback).
@@ -64,12 +65,27 @@ impl Plan {
                      {}. To stay online: {advice} Or accept the errors: --accept {WRITES_REJECTED}.",
                     seconds(limit)
                 );
-                (time > limit).then(|| (at, table.clone(), time, Reason::new(WRITES_REJECTED, text)))
+                (time > limit).then(|| (at, table.clone(), time, Reason::new(ReasonCode::WritesRejected, text)))
             }
         };
         let all =
             self.statements.iter().enumerate().flat_map(|(at, it)| it.if_written.iter().map(move |one| (at, one)));
         all.filter_map(|(at, one)| question(at, one)).collect()
+    }
+
+    /// Turns each note that names a harm into a question, unless it says why another method was taken.
+    pub(crate) fn ask_about_harms(&mut self) {
+        for statement in &mut self.statements {
+            let is_open = |reason: &mut Reason| {
+                reason.consequence() == Consequence::Harm
+                    && !statement.decided_by.contains(&reason.code)
+                    && !self.accepted.contains(&reason.code)
+            };
+            for question in Vec::from_iter(statement.reasons.extract_if(.., is_open)) {
+                statement.ask(question);
+                self.passes.clear();
+            }
+        }
     }
 
     /// Asks those questions whose tables clients write to. `written` finds these among some tables, each with the seconds at stake.
@@ -85,6 +101,29 @@ impl Plan {
         for (at, .., question) in open.into_iter().filter(|(_, table, ..)| written.contains(table)) {
             self.statements[at].ask(question);
             self.passes.clear();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::plan::tests::planned;
+    use crate::plan::{Policy, Rolling};
+
+    #[test]
+    fn a_harm_cannot_be_a_mere_note() {
+        for (code, accepted, is_asked) in [
+            (ReasonCode::ClusterHang, "", true),
+            (ReasonCode::ClusterHang, "cluster-hang", false),
+            (ReasonCode::BusyTable, "", false),
+        ] {
+            let sql = "CREATE TABLE t (id INT PRIMARY KEY)";
+            let mut plan = planned("10.11.19", "", sql, &Policy::default(), Rolling::Nodes(3));
+            plan.accepted.push(accepted.to_owned());
+            plan.statements[0].reasons.push(Reason::new(code, "Something happens."));
+            plan.ask_about_harms();
+            assert_eq!(plan.refused().any(|it| it.open == [code.as_str()]), is_asked, "{code:?} {accepted}");
         }
     }
 }

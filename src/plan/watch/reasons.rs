@@ -1,44 +1,46 @@
 //! What the plan says of a watch: which writes it rejects, how to do without it, and what is lost where it is not possible.
 
 use super::wanted::{Purpose, WantedWatch, Writes};
-use super::write_watch::{COPIED_MEANWHILE, LOCK_RELEASED, is_stretched};
+use super::write_watch::{COPIED_MEANWHILE, is_stretched};
 use crate::ddl::Reason;
-use crate::plan::{FOREIGN_KEY_GAP, IfWritten, PlannedStatement, Situation, UNIQUE_KEY_GAP, Watch};
+use crate::plan::{IfWritten, PlannedStatement, Situation, Watch};
 use crate::reason_code::ReasonCode;
 
 impl WantedWatch {
     /// Says what a client's write suffers without the triggers, and has the last statement ask. `why` rules the triggers out.
     pub(super) fn without_triggers(&self, why: &str, within: &mut [PlannedStatement], situation: &Situation<'_>) {
         let Self { table, from, .. } = self;
-        let (code, harm) = match &self.purpose {
+        let (kind, harm) = match &self.purpose {
             // The rows are checked before NOT NULL is sent.
             Purpose::NotNull { .. } => return,
-            Purpose::Lock => {
-                (LOCK_RELEASED, format!("The migration locks {table}, and the run cannot keep writers out of it."))
-            }
+            Purpose::Lock => (
+                ReasonCode::LockReleased,
+                format!("The migration locks {table}, and the run cannot keep writers out of it."),
+            ),
             Purpose::KeyGap { key, is_foreign: true } => (
-                FOREIGN_KEY_GAP,
+                ReasonCode::ForeignKeyGap,
                 format!(
                     "The foreign key `{key}` would be off from statement {from} on. Clients could write orphans meanwhile, and \
                      deletes would not cascade."
                 ),
             ),
             Purpose::KeyGap { key, .. } => (
-                UNIQUE_KEY_GAP,
+                ReasonCode::UniqueKeyGap,
                 format!(
                     "The unique index `{key}` would be off from statement {from} on. Clients could write duplicates."
                 ),
             ),
             _ => {
                 let (writes, harm) = self.rejected_writes();
-                (COPIED_MEANWHILE, format!("From statement {from} on, nothing keeps out {writes}. {harm}"))
+                (ReasonCode::CopiedMeanwhile, format!("From statement {from} on, nothing keeps out {writes}. {harm}"))
             }
         };
         // A quiet table may not stay so while a source is lost for good, or a promise of the migration's own is broken.
         let is_long = within.iter().any(is_stretched) && matches!(self.purpose, Purpose::Source { for_good: true, .. });
-        let always = is_long || code == LOCK_RELEASED || code == FOREIGN_KEY_GAP;
+        let always = is_long || matches!(kind, ReasonCode::LockReleased | ReasonCode::ForeignKeyGap);
+        let code = kind.accept_code();
         let Some(statement) = within.last_mut().filter(|_| !situation.accepts(code)) else { return };
-        let question = Reason::new(code, format!("{harm} {why} Stop the writers, or take the risk: --accept {code}."));
+        let question = Reason::new(kind, format!("{harm} {why} Stop the writers, or take the risk: --accept {code}."));
         match always {
             true => statement.ask(question),
             false => statement.if_written.push(IfWritten::Harm { table: table.clone(), question }),
@@ -56,7 +58,7 @@ impl WantedWatch {
                     "Clients see {table} before it is filled, and an UPDATE of a row that is not there yet changes nothing. Fill it \
                      under a new name and rename it afterwards, or accept the loss: --accept {COPIED_MEANWHILE}."
                 );
-                return vec![IfWritten::Harm { table: table.clone(), question: Reason::new(COPIED_MEANWHILE, text) }];
+                return vec![IfWritten::Harm { table: table.clone(), question: Reason::new(ReasonCode::CopiedMeanwhile, text) }];
             }
             Purpose::Target { .. } => "Fill it under a new name, and swap the names in one later statement.".to_owned(),
             Purpose::Chunks => "Compute the values into a new column, and let that take the old one's name in one later ALTER TABLE. \
@@ -78,7 +80,7 @@ impl WantedWatch {
             "Triggers record which rows of {table} clients write from statement {from} on. The backfill is replayed on \
              these rows, and on no other. In the last moment such writes fail with error 1205 and must be retried."
         );
-        Reason::new("backfill-replayed", text)
+        Reason::new(ReasonCode::BackfillReplayed, text)
     }
 
     /// The writes that the fence rejects, and a sentence on what would happen to them otherwise.

@@ -5,6 +5,7 @@ use jiff::{SignedDuration, Timestamp};
 use super::steps::PacedStep;
 use super::window::Calendar;
 use crate::plan::check::{Finding, Verdict};
+use crate::reason_code::ReasonCode;
 use crate::text::seconds;
 
 const WINDOW_CHECK: &str = "window";
@@ -51,7 +52,7 @@ pub(crate) fn forecast(calendar: &Calendar, steps: &[PacedStep], now: Timestamp)
         format!("From {}, at worst: {names}.", calendar.show(*from))
     };
     let lines = forecast.iter().take(MAX_LISTED_WINDOWS).map(night).chain(more);
-    lines.map(|line| Finding::new(WINDOW_CHECK, Verdict::Warned, line, "")).collect()
+    lines.map(|line| Finding::note(WINDOW_CHECK, ReasonCode::Pacing, line, "")).collect()
 }
 
 fn step_too_long_finding(calendar: &Calendar, step: &PacedStep, now: Timestamp) -> Finding {

@@ -13,9 +13,8 @@ use crate::engine::planner::{self, Planned};
 use crate::engine::runtime::pacer;
 use crate::engine::{self, Signals};
 use crate::failure::Failure;
-use crate::plan::check::{Finding, Verdict};
+use crate::plan::check::Finding;
 use crate::plan::script::passes::script;
-use crate::plan::setup_notes::ONLY_BY_SST;
 use crate::plan::{DATA_LOSS, Plan, files};
 use crate::reason_code::{ReasonCode, UNTESTED_VERSION};
 use crate::report;
@@ -123,9 +122,9 @@ impl<'a> Stages<'a> {
         let mut warnings = Vec::new();
         if plan.dialect().version.is_untested() {
             let advice = "Try the migration on staging first.";
-            warnings.push(Finding::new(
+            warnings.push(Finding::note(
                 UNTESTED_VERSION,
-                Verdict::Warned,
+                ReasonCode::UntestedVersion,
                 report::plan::untested_version_note(plan),
                 advice,
             ));
@@ -181,9 +180,6 @@ impl<'a> Stages<'a> {
             words: "Run this",
             option: if self.options.accepts { "--accept data-loss" } else { "--yes" },
         })?;
-        if has_person && report::plan::warns_of_sst(plan) {
-            self.view.skip_hint(ONLY_BY_SST);
-        }
         Ok(())
     }
 
@@ -211,7 +207,7 @@ pub(crate) fn refuse_what_is_refused(plan: &Plan) -> Result<(), Failure> {
         let place = format!("Statement {} ({}:{})", statement.index, statement.source.file, statement.source.line);
         let tenant = statement.source.tenant.as_ref().map_or(String::new(), |tenant| format!(" in {tenant}"));
         failure = failure.hint(format!("{place}{tenant}: {}", why.join(" ")));
-        for harm in report::warnings::harms(statement) {
+        for harm in report::warnings::lasting_effects(statement) {
             failure = failure.hint(format!("Warning: {}", harm.text));
         }
         for alternative in &statement.alternatives {

@@ -19,7 +19,6 @@ use super::{earlier, session, trigger_cache, verify};
 use crate::engine::Signals;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::safeguard::mode::Mode;
-use crate::engine::runtime::away;
 use crate::engine::runtime::hang::last_look;
 use crate::engine::runtime::past_runs::{PROGRAM_DIGESTS_KEY, program_digests};
 use crate::event::{Aborts, Event};
@@ -275,11 +274,8 @@ async fn wind_up(cx: &mut Context<'_>, ending: &mut Ending, goal: Goal, gone_are
         ending.outcome = Outcome::Resumable;
         ending.left.push(format!("A node that has missed the run's last step could still join by IST. {error}"));
     }
-    if cx.nodes.has_barred {
-        if !gone_are_out {
-            members::keep_gone_out(cx).await;
-        }
-        cx.hint(away::ONLY_BY_SST);
+    if cx.nodes.has_barred && !gone_are_out {
+        members::keep_gone_out(cx).await;
     }
     session::close(cx, ending.outcome.is_final()).await;
     Box::pin(trigger_cache::at_end(cx)).await;

@@ -10,12 +10,13 @@ use crate::engine::planner::{Once, Request};
 use crate::engine::runtime::past_runs::{Unfinished, unfinished};
 use crate::failure::Failure;
 use crate::migration::{Direction, FileId, Text};
-use crate::plan::check::{Finding, Verdict};
+use crate::plan::check::Finding;
 use crate::plan::files::corrected::{Mismatch, rest_after_applied};
 use crate::plan::files::ledger::Record;
 use crate::plan::files::pending::{APPLIED_BEFORE, PARTLY_APPLIED};
 use crate::plan::files::planned::{FileState, PlannedFile};
 use crate::plan::{COPIED_MEANWHILE, WRITTEN_KEYS_TABLE, Watch, WatchRecord};
+use crate::reason_code::ReasonCode;
 use crate::run::RunKind;
 use crate::sql::Dialect;
 
@@ -155,9 +156,9 @@ pub(super) fn resume_partial_files(
                         format!("It goes on at statement {number} (line {line}). The plan numbers only what is left.")
                     },
                 );
-                findings.push(Finding::new(
+                findings.push(Finding::note(
                     APPLIED_BEFORE,
-                    Verdict::Warned,
+                    ReasonCode::AppliedBefore,
                     format!("{earlier} {next}"),
                     &from_beginning,
                 ));
@@ -167,7 +168,7 @@ pub(super) fn resume_partial_files(
             // An unrelated file has reused a name such as `fix.sql`, so nothing in it is skipped.
             Err(Mismatch { why, is_unrelated: true }) if request.once == Once::No => {
                 let saw = format!("{earlier} {why} The file runs from its beginning.");
-                findings.push(Finding::new(APPLIED_BEFORE, Verdict::Warned, saw, ""));
+                findings.push(Finding::note(APPLIED_BEFORE, ReasonCode::AppliedBefore, saw, ""));
             }
             Err(Mismatch { why, .. }) => {
                 let hint = format!("Keep the applied statements as they were; `schema history {run}` shows them.");

@@ -13,13 +13,14 @@ use crate::engine::planner::Baseline;
 use crate::engine::planner::cluster_state::unobservable_failure;
 use crate::failure::Failure;
 use crate::migration::{CHANGESET_MARK, Text, VERSION_TABLES};
-use crate::plan::check::{Finding, Verdict};
+use crate::plan::check::Finding;
 use crate::plan::facts::TableName;
 use crate::plan::files::ledger::Ledger;
 use crate::plan::files::own_tables::touch_only_their_own;
 use crate::plan::files::pending::{Candidate, Matched, NONE_APPLIED, Taken, Target};
 use crate::plan::files::planned::{FileState, PlannedFile};
 use crate::plan::files::version_table::{listed_files, version_query};
+use crate::reason_code::ReasonCode;
 use crate::text::shell_word;
 
 /// The check that names applied files which the folder lacks.
@@ -67,7 +68,7 @@ impl Selector<'_> {
         all.sort_by_key(|file| places.get(&file.name).filter(|_| file.state != FileState::Undone).copied());
         let named = Vec::from_iter(missing.iter().take(3).map(|name| name.as_str())).join(", ");
         let saw = format!("{} applied file(s) are no longer in the folder, such as {named}.", missing.len());
-        let finding = Finding::new(MISSING_FILES, Verdict::Warned, saw, "`schema migrations` lists them.");
+        let finding = Finding::note(MISSING_FILES, ReasonCode::MissingFiles, saw, "`schema migrations` lists them.");
         Ok((all, Vec::from_iter((!missing.is_empty()).then_some(finding))))
     }
 

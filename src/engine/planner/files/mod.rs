@@ -18,12 +18,13 @@ use crate::config::Settings;
 use crate::ddl::ast::Kind;
 use crate::failure::Failure;
 use crate::migration::{Direction, Rank, Text};
-use crate::plan::check::{Finding, Verdict};
+use crate::plan::check::Finding;
 use crate::plan::files::corrected::rest_after_applied;
 use crate::plan::files::ledger::{Ledger, Record};
 use crate::plan::files::pending::{APPLIED_BEFORE, Candidate, PARTLY_APPLIED, Target};
 use crate::plan::files::planned::{FileState, PlannedFile, PlannedFiles};
 use crate::plan::files::tenants::order_with_session_resets;
+use crate::reason_code::ReasonCode;
 use crate::sql::Dialect;
 
 /// The texts of a request that are still to run, and the file records to write for them.
@@ -200,9 +201,9 @@ impl Selector<'_> {
                     "{part}`{}` has run before in `{database}`{more}: run {}, {} UTC. It will run again.",
                     file.path, record.run, record.at
                 );
-                findings.push(Finding::new(
+                findings.push(Finding::note(
                     APPLIED_BEFORE,
-                    Verdict::Warned,
+                    ReasonCode::AppliedBefore,
                     saw,
                     "`--once` skips a file that has run.",
                 ));

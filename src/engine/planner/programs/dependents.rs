@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use crate::ddl::Reason;
 use crate::engine::planner::tables::KnownTables;
-use crate::plan::check::{Finding, Verdict};
+use crate::plan::check::Finding;
 use crate::plan::{Analysis, Dependent, TRIGGER_FAILS, dependents, obstacle, warnings};
+use crate::reason_code::ReasonCode;
 
 /// Attaches to each statement the stored programs that it would break, and warns of programs that could not be read.
 pub(in crate::engine::planner) fn annotate(
@@ -32,7 +33,7 @@ pub(in crate::engine::planner) fn annotate(
     let hidden = programs.hidden.iter().map(|unseen| {
         let saw = format!("It is not certain who uses what this plan drops: {}.", unseen.why);
         let advice = unseen.grant.as_ref().map(|grant| format!("To see it: {grant}")).unwrap_or_default();
-        Finding::new("dependents", Verdict::Warned, saw, advice)
+        Finding::note("dependents", ReasonCode::DependentsHidden, saw, advice)
     });
     seen.findings.extend(hidden);
 }

@@ -6,7 +6,6 @@ use crate::balancer::{self, Fleet};
 use crate::cluster::{Connector, Members, Presence};
 use crate::config::{BalancerSettings, Settings};
 use crate::failure::Failure;
-pub(crate) use crate::plan::setup_notes::ONLY_BY_SST;
 use crate::text::shell_word;
 
 /// Takes the nodes that are out of the cluster off the connector's list. `gone` are those of `--gone-node`.

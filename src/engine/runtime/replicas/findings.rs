@@ -4,7 +4,7 @@ use super::filters::sample_discard_names;
 use super::{Audience, find_audience};
 use crate::cluster::Connector;
 use crate::ddl::ast::Kind;
-use crate::plan::check::{Finding, NOT_IN_BINLOG, REPLICATION_STOPS, Verdict};
+use crate::plan::check::{Finding, Verdict};
 use crate::plan::site_answers::SiteQuestion;
 use crate::plan::{Plan, PlannedStatement, WRITE_STALL};
 use crate::reason_code::ReasonCode;
@@ -59,7 +59,7 @@ fn has_connected_tables(statement: &PlannedStatement) -> bool {
 /// The finding for a harm to a replica that only its administrator can rule out.
 fn unless_answered(plan: &Plan, saw: String, otherwise: &str) -> Finding {
     match SiteQuestion::Replicas.is_answered(plan) {
-        true => Finding::new(CHECK, Verdict::Warned, saw, otherwise),
+        true => Finding::note(CHECK, ReasonCode::AnsweredForSite, saw, otherwise),
         false => SiteQuestion::Replicas.ask(plan, CHECK, saw, otherwise),
     }
 }
@@ -97,7 +97,7 @@ impl Audience {
         if let Some(reader) = self.describe_non_server_readers() {
             let saw = format!("{reader} It will get each copied row as a new one.");
             let advice = "Let it exclude the rows of tables named `galera_schema_%`, but not their DDL (docs/deploy/binary-logs.md).";
-            found.push(Finding::new(CHECK, Verdict::Warned, saw, advice));
+            found.push(Finding::note(CHECK, ReasonCode::LogReaders, saw, advice));
         }
         found
     }
@@ -111,14 +111,14 @@ impl Audience {
                 let saw =
                     format!("The replica {name} has DO_DOMAIN_IDS, so it would skip this change without an error.");
                 let advice = "Use IGNORE_DOMAIN_IDS there instead, or make the change there by hand.";
-                found.push(Finding::harm(CHECK, plan, NOT_IN_BINLOG, saw, advice));
+                found.push(Finding::harm(CHECK, plan, ReasonCode::NotInBinlog, saw, advice));
             }
             if replica.reorders_domains {
                 let saw = format!(
                     "The replica {name} applies GTID domains side by side, so rows may overtake the statement that they need."
                 );
                 let advice = "Set slave_parallel_mode=minimal there until the run has ended.";
-                found.push(Finding::harm(CHECK, plan, REPLICATION_STOPS, saw, advice));
+                found.push(Finding::harm(CHECK, plan, ReasonCode::ReplicationStops, saw, advice));
             }
         }
         found
@@ -158,7 +158,13 @@ impl Audience {
             self.describe_non_server_readers()?,
             statement.index
         );
-        Some(Finding::harm(CHECK, plan, NOT_IN_BINLOG, saw, "Empty the table for its consumers too, or write DELETE."))
+        Some(Finding::harm(
+            CHECK,
+            plan,
+            ReasonCode::NotInBinlog,
+            saw,
+            "Empty the table for its consumers too, or write DELETE.",
+        ))
     }
 
     fn on_named_tables(&self, plan: &Plan) -> Option<Finding> {
@@ -175,7 +181,7 @@ impl Audience {
                 others.join(" or ")
             ),
         };
-        Some(Finding::new(CHECK, Verdict::Warned, saw, advice))
+        Some(unless_answered(plan, saw, &advice))
     }
 
     /// A sentence on the readers that are no servers.

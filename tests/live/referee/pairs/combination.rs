@@ -48,8 +48,14 @@ impl Combination {
                 let is_unwatched_fill = self.shape.kind == Kind::Fill && !self.shape.sql.contains("NOT NULL");
                 self.shape.kind != Kind::InPlace && !is_unwatched_fill && !assigns_source
             }
-            Manner::WritesBothAlike => !self.shape.alike.is_empty() && !assigns_source,
+            Manner::WritesBothAlike => {
+                // The fill's own condition leaves out a row that such a client has filled, so its triggers run once less in a direct run too.
+                let skips_trigger =
+                    self.shape.sql.contains("WHERE cents IS NULL") && !self.all(|it| it.triggers_write).is_empty();
+                !self.shape.alike.is_empty() && !assigns_source && !skips_trigger
+            }
             Manner::CopiesRows => self.shape.fills == "detail",
+            Manner::ChangesKeys if self.shape.kind == Kind::Fill => true,
             // Beside these shapes a write counts row by row, and a row with another key counts as a new one.
             Manner::SwapsValues | Manner::ChangesKeys if self.shape.is_row_by_row => false,
             Manner::SwapsValues => self.shape.write.starts_with("src") && !assigns_source,
