@@ -25,6 +25,15 @@ impl Gap {
         Self { code: COPIED_MEANWHILE, tables: vec![table], text }
     }
 
+    /// An earlier fill has run in chunks, and the next one is for the rest of its rows.
+    pub(super) fn between_fills(table: TableName) -> Self {
+        let text = format!(
+            "Clients use {table}, and an earlier UPDATE has filled this column in some of its rows, in chunks. A row that they have \
+             changed meanwhile can get neither value. Fill the column by one UPDATE with CASE."
+        );
+        Self { code: COPIED_MEANWHILE, tables: vec![table], text }
+    }
+
     /// The gaps of the last statement of `history`, which is a schema change.
     pub(super) fn opened_by(analysis: &Analysis, history: &RowHistory) -> Vec<Self> {
         let taken_name = |(table, column): (TableName, Option<&str>)| {

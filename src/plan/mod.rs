@@ -116,7 +116,7 @@ pub use shadow_table::{
     AlterStep, KeyNames, KeyStage, Keyless, LateIndexes, Link, Mirror, RangeProof, RowCopy, ShadowLink, ShadowTable,
     with_row_variables,
 };
-pub(crate) use shadow_table::{FITS_VARIABLE, idle_without_shadow};
+pub(crate) use shadow_table::{FITS_VARIABLE, idle_without_shadow, parent_of};
 pub use situation::Situation;
 pub(crate) use steps::{CopyStage, CopyStep, NewIndexes, PassStep};
 pub use types::{

@@ -39,6 +39,8 @@ pub(crate) struct Sent {
     /// The tool has inserted rows after this query, and so may have copied what it has read.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) may_be_copied: bool,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) was_chunked: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -153,13 +155,21 @@ impl Past<'_> {
             replays,
             overwrites: overwritten_values_query(analysis),
             restores_keys: restored_keys(analyses),
-            opens: if next.kind == SentKind::Schema { Gap::opened_by(analysis, history) } else { Vec::new() },
+            opens: match next.kind {
+                SentKind::Schema => Gap::opened_by(analysis, history),
+                _ => Vec::from_iter(self.gap_between_fills(analysis, history)),
+            },
             made,
             restores_indexes: closed_gaps(analyses)
                 .filter(|it| it.foreign_key.is_none())
                 .map(|it| it.name.to_owned())
                 .collect(),
         }
+    }
+
+    fn gap_between_fills(&self, analysis: &Analysis, history: &RowHistory) -> Option<Gap> {
+        self.statements.get(history.dividing_fill()?.statement - 1).filter(|first| first.was_chunked)?;
+        analysis.effect.names.first().cloned().map(Gap::between_fills)
     }
 
     fn first_catalog(&self, profile: &ServerProfile) -> Catalog {
@@ -341,6 +351,7 @@ mod tests {
             may_replay: !sql.contains('?'),
             is_done: true,
             may_be_copied: script.contains("INSERT"),
+            was_chunked: sql.contains("chunked"),
             ..Sent::default()
         };
         let all = Vec::from_iter(script.split("; ").map(sent));
@@ -374,6 +385,19 @@ mod tests {
         ] {
             let found = concerns(&format!("ALTER TABLE t ADD new INT; {middle}; ALTER TABLE t DROP old"));
             assert_eq!((found.replays.len(), found.removes.len()), (replays, compared), "{middle}");
+        }
+    }
+
+    #[test]
+    fn a_fill_of_the_rows_that_chunks_have_left_out_opens_a_gap() {
+        for (first, second, gaps) in [
+            ("new = 1 WHERE old < 5 /* chunked */", "new = 2 WHERE old >= 5", 1),
+            ("new = 1 WHERE old < 5", "new = 2 WHERE old >= 5", 0),
+            ("new = old /* chunked */", "new = 2 WHERE old >= 5", 0),
+            ("new = 1 WHERE old < 5 /* chunked */", "new = 2 WHERE id = 5", 0),
+        ] {
+            let found = concerns(&format!("ALTER TABLE t ADD new INT; UPDATE t SET {first}; UPDATE t SET {second}"));
+            assert_eq!(found.opens.len(), gaps, "{first}; {second}");
         }
     }
 

@@ -25,6 +25,7 @@ pub fn tests() -> Vec<Test> {
         test!(Full, a_new_table_is_a_picture_of_one_instant),
         test!(Full, a_fill_leaves_a_clients_value_alone_whatever_the_default),
         test!(Full, a_fill_reaches_the_rows_that_clients_move),
+        test!(Full, fills_that_divide_the_rows_leave_none_out),
         test!(Full, a_cleared_value_is_a_clients),
         test!(Full, a_file_that_is_corrected_after_an_abort_asks_before_its_source_goes),
     ]
@@ -238,7 +239,9 @@ async fn a_fill_leaves_a_clients_value_alone_whatever_the_default() -> Outcome {
 }
 
 async fn a_fill_reaches_the_rows_that_clients_move() -> Outcome {
-    const FOLLOWS: &str = "CREATE TABLE head (id INT PRIMARY KEY) SELECT id FROM t; ALTER TABLE t ADD FOREIGN KEY (id) REFERENCES head (id) ON UPDATE CASCADE";
+    const FOLLOWS: &str = "CREATE TABLE head (id INT PRIMARY KEY) SELECT id FROM t; CREATE TABLE neck (id INT PRIMARY KEY) SELECT id FROM t;
+        ALTER TABLE neck ADD FOREIGN KEY (id) REFERENCES head (id) ON UPDATE CASCADE;
+        ALTER TABLE t ADD FOREIGN KEY (id) REFERENCES neck (id) ON UPDATE CASCADE";
     let sandbox = shared().await;
     let directly: fn(u64) -> String = |id| format!("UPDATE t SET id = -id WHERE id = {id}");
     let by_cascade: fn(u64) -> String = |id| format!("UPDATE head SET id = -id WHERE id = {id}");
@@ -251,6 +254,18 @@ async fn a_fill_reaches_the_rows_that_clients_move() -> Outcome {
         assert!(writes.changed_rows > 0 && writes.rejected > 0, "{writes:?}");
         assert_eq!(value(&sandbox, "SELECT SUM(w IS NULL) FROM er_moved.t").await?, "0", "{more}");
     }
+    Ok(())
+}
+
+async fn fills_that_divide_the_rows_leave_none_out() -> Outcome {
+    const FILLS: &str = "ALTER TABLE t ADD w INT; UPDATE t SET w = 1 WHERE v <= 100; UPDATE t SET w = 2 WHERE v > 100";
+    let sandbox = shared().await;
+    loaded(&sandbox, "er_divided", &format!("{TABLES} UPDATE t SET v = 200 WHERE id % 2")).await;
+    let writer = Writer::start(&sandbox, "er_divided", |id| format!("UPDATE t SET v = 300 - v WHERE id = {id}")).await;
+    let apply = ["apply", "--yes", "--method", "toi", "--accept", "write-stall"];
+    assert_says(&run(&sandbox, "er_divided", &apply, FILLS).expect_code(0), &["It was replayed on them"]);
+    writer.stop().await;
+    assert_eq!(value(&sandbox, "SELECT SUM(w IS NULL) FROM er_divided.t").await?, "0");
     Ok(())
 }
 

@@ -152,9 +152,12 @@ impl Migration<'_> {
         let Some(Stored { fill, fingerprints }) = self.stored.remove(&early.id) else {
             return Err(Failure::refused("Its values cannot be told from those of clients."));
         };
-        // The reset skips whole rows, so beside a client's value it would leave the fill's value in another column.
-        if fill.replay.columns.len() > 1 && !self.sources.is_untouched(&fill, &fingerprints).await {
-            return Err(Failure::refused("Clients have stored values in its columns, which a reset would erase."));
+        if !self.sources.is_untouched(&fill, &fingerprints).await {
+            // The reset skips whole rows, so beside a client's value it would leave the fill's value in another column.
+            if fill.replay.columns.len() > 1 {
+                return Err(Failure::refused("Clients have stored values in its columns, which a reset would erase."));
+            }
+            self.inexact_resets.push(early.target.to_string());
         }
         let database = Some(early.target.database.clone()).filter(|name| !name.is_empty());
         let accepted = self.terms.for_all().map(ToOwned::to_owned).collect();
@@ -203,9 +206,19 @@ impl Migration<'_> {
         self.settle(early_commits).await;
     }
 
-    /// The failure for the early commits that are unsettled when the tool has ended.
+    /// The failure for the early commits that are unsettled when the tool has ended, or that could not be taken back exactly.
     pub(super) fn take_stranded(&mut self) -> Option<Failure> {
         self.stored.clear();
+        let inexact = std::mem::take(&mut self.inexact_resets);
+        if self.unsettled.is_empty() && !inexact.is_empty() {
+            let text = format!(
+                "Clients have used {} while the tool's fill was not committed, and it was rolled back.",
+                inexact.join(" and ")
+            );
+            let check = "Check that column. Values that differ from the fill's were kept, also where a client has computed them from the fill's, or \
+                         has moved the row. A value that equals the fill's was reset.";
+            return Some(Failure::new(ExitCode::Unknown, text).hint(check));
+        }
         let rows = Vec::from_iter(self.unsettled.drain(..).map(|early| describe_stranded(&early)));
         let why = "They were committed in chunks, and the tool has not committed its transaction.";
         let then = "If the tool sends the same statement again, it is skipped. Another change of these rows needs your answer.";

@@ -155,6 +155,8 @@ pub struct Migration<'a> {
     unsettled: Vec<EarlyCommit>,
     /// By the id of each of those that can be reset.
     stored: BTreeMap<String, early_commit::Stored>,
+    /// The columns whose fill was reset although clients had written them.
+    inexact_resets: Vec<String>,
     /// How many stalls were announced, under this lease and those before it.
     stalls_announced: usize,
     sources: Sources<'a>,
@@ -287,6 +289,7 @@ impl<'a> Migration<'a> {
             warned: BTreeSet::new(),
             unsettled: Vec::new(),
             stored: BTreeMap::new(),
+            inexact_resets: Vec::new(),
             stalls_announced: 0,
             sources: Sources::new(connector, false),
             has_stored_fingerprints: terms_forget,

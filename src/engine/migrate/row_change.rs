@@ -152,6 +152,9 @@ impl Migration<'_> {
             None => None,
         };
         let Some(left) = left else { return Ok(ran?.marked_recorded()) };
+        if left.chunks > 0 {
+            self.sources.note_as_chunked(&digest);
+        }
         if let Some(table) = table.filter(|_| left.chunks == 0) {
             self.report_whole_run(table, left.changed, endpoint, sink).await;
         }

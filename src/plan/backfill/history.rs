@@ -44,7 +44,7 @@ pub(crate) struct RowHistory {
     pub(super) gone_columns: BTreeSet<ColumnName>,
     pub(super) unfilled: Unfilled,
     /// What a migration tool has made before these statements. It is in `today`, and clients do not know it.
-    made_before: NewNames,
+    pub(super) made_before: NewNames,
     /// What the last statement has removed, each with the number of an earlier one that has read it.
     pub(in crate::plan) exposed: Vec<(Removed, usize)>,
 }
@@ -55,6 +55,8 @@ pub struct NewNames {
     tables: BTreeSet<TableName>,
     columns: Added,
     unfilled: Unfilled,
+    /// The columns that a fill has set only in the rows which had certain values.
+    pub(super) partly_filled: BTreeSet<ColumnName>,
 }
 
 /// Why the chunks of a row change need no fence. `online.rs` has the list.
@@ -118,6 +120,12 @@ impl RowHistory {
             tables: tables.filter(is_new).collect(),
             columns: self.added.iter().map(|(place, column)| (place.clone(), column.as_added_before())).collect(),
             unfilled: self.unfilled.as_made_before(),
+            partly_filled: self
+                .changes
+                .iter()
+                .filter(|it| self.fills_some_rows(it))
+                .flat_map(RowChange::written_columns)
+                .collect(),
         }
     }
 
@@ -237,6 +245,7 @@ impl RowHistory {
         };
         let own = changed.first().and_then(|name| catalog.table(Some(&name.database), &name.table).table());
         let sets = shape.as_ref().map(|shape| shape.sets.clone()).unwrap_or_default();
+        let is_selective = shape.as_ref().is_some_and(|shape| shape.has_condition && shape.only_where_null.is_none());
         let backfill =
             shape.zip(own.filter(|own| !own.incomplete)).and_then(|(shape, own)| Backfill::of(analysis, shape, own));
         let moved =
@@ -275,6 +284,7 @@ impl RowHistory {
             tables,
             sets,
             is_row_local: change.is_some_and(is_row_local) && footprint.side_effects.is_empty(),
+            is_selective,
             copies_rows: change.is_some_and(|change| change.verb.inserts() && !change.lists),
             lists: change.map(|change| self.deletion_list_tables(analysis, change, catalog)).unwrap_or_default(),
             footprint,

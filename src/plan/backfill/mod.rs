@@ -26,6 +26,7 @@
 mod cascading_parents;
 mod definition_fills;
 mod deletion;
+mod divided_fills;
 pub(super) mod footprint;
 mod history;
 mod implied;

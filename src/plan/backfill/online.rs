@@ -20,7 +20,7 @@ use crate::plan::facts::TableName;
 use crate::plan::watch::replay::{ColumnName, RowChange, changed_condition};
 use crate::plan::watch::source_check::plan_checked_replay;
 use crate::plan::watch::wanted::{Purpose, WantedWatch, Writes};
-use crate::plan::{Analysis, FillReset};
+use crate::plan::{Analysis, FillReset, Replay};
 use crate::sql::quote_name;
 use crate::usage::lower;
 
@@ -41,6 +41,7 @@ impl RowHistory {
         let shape = match change.verb {
             Some(Verb::Delete) if change.archives.is_some() => OnlineShape::Archiving,
             Some(Verb::Delete) => OnlineShape::Idempotent,
+            Some(Verb::Update) if self.divides_rows_with_tool(change) => return (None, self.fences_for_chunks(change)),
             Some(Verb::Update) if self.fills_new_columns(change) => OnlineShape::NewColumns,
             Some(Verb::Update)
                 if !self.unfilled.is_stamped_by(change)
@@ -49,13 +50,18 @@ impl RowHistory {
                 OnlineShape::Idempotent
             }
             _ => {
-                return match self.watches_for_new_table() {
+                return match self.replay_after_last(|replay| replay.copies.is_some()) {
                     Some(watches) => (Some(OnlineShape::ReplayedCopy), watches),
                     None => (None, self.fences_for_chunks(change)),
                 };
             }
         };
-        (Some(shape), self.fences_on_key(change, chunks, shape))
+        let mut watches = self.fences_on_key(change, chunks, shape);
+        if let Some(first) = self.dividing_fill() {
+            let fences = || self.complete_fences(&change.tables, first, change.statement, &Purpose::Reliance);
+            watches.extend(self.replay_after_last(|_| true).unwrap_or_else(fences));
+        }
+        (Some(shape), watches)
     }
 
     /// The chunks pass a row whose primary key a client changes, or meet it twice. A fill would leave such a row empty. The other
@@ -105,11 +111,11 @@ impl RowHistory {
             .then_some(insert.statement)
     }
 
-    /// The replay that ends the last row change, if that fills a new table.
-    fn watches_for_new_table(&self) -> Option<Vec<WantedWatch>> {
+    /// The replay that ends the last row change, if it has one that `is_wanted`.
+    fn replay_after_last(&self, is_wanted: impl Fn(&Replay) -> bool) -> Option<Vec<WantedWatch>> {
         let at = self.changes.len().checked_sub(1)?;
         let (change, chain) = (&self.changes[at], plan_checked_replay(&self.changes, &self.added, at));
-        let catch_up = chain.catch_up.filter(|it| it.replay.copies.is_some())?;
+        let catch_up = chain.catch_up.filter(|it| is_wanted(&it.replay))?;
         if !self.may_clients_write(&catch_up.table, None) {
             return Some(Vec::new());
         }
@@ -239,7 +245,7 @@ impl RowHistory {
         if !(is_first && self.fills_new_columns(change)) || change.footprint.runs_trigger {
             return None;
         }
-        let initial = |place: ColumnName| Some((quote_name(&place.1), self.added.get(&place)?.initial_value()?));
+        let initial = |place: ColumnName| Some((quote_name(&place.1), self.added.get(&place)?.reset_value()?));
         let values: Vec<_> = change.written_columns().map(initial).collect::<Option<_>>()?;
         let kept = |column: &Column| column.on_update_now.then(|| format!("{0} = {0}", quote_name(&column.name)));
         let assignments = values.iter().map(|(column, value)| format!("{column} = {value}"));

@@ -166,7 +166,7 @@ impl Link {
     }
 }
 
-pub(in crate::plan) fn parent_of(child: &TableName, key: &ForeignKey) -> TableName {
+pub(crate) fn parent_of(child: &TableName, key: &ForeignKey) -> TableName {
     TableName::new(key.parent_database.as_ref().unwrap_or(&child.database), &key.parent_table)
 }
 

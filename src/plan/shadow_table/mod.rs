@@ -33,7 +33,8 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 pub use foreign_keys::{KeyNames, KeyStage, Link, ShadowLink};
-pub(in crate::plan) use foreign_keys::{joins_alike, newly_cascading_parents, parent_of};
+pub(crate) use foreign_keys::parent_of;
+pub(in crate::plan) use foreign_keys::{joins_alike, newly_cascading_parents};
 pub use keyless::Keyless;
 pub use late_indexes::LateIndexes;
 pub use range_proof::RangeProof;

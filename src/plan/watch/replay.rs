@@ -42,6 +42,8 @@ pub(in crate::plan) struct RowChange {
     pub(in crate::plan) sets: BTreeSet<String>,
     /// An UPDATE or DELETE of one table, in which no row depends on another row of that table, and that writes nothing else.
     pub(in crate::plan) is_row_local: bool,
+    /// An UPDATE whose condition asks for more than a NULL in the column that it sets.
+    pub(in crate::plan) is_selective: bool,
     /// An INSERT or REPLACE of the rows of a query.
     pub(in crate::plan) copies_rows: bool,
     /// The migration's own lists of keys, to whose rows this DELETE is restricted.

@@ -170,7 +170,7 @@ impl WantedWatch {
     /// The statements whose chunks need no fence on the key of this watch's table: it replays a moved row, or rejects the move.
     fn statements_with_held_key(&self) -> impl Iterator<Item = (&TableName, usize)> {
         let statements = match (&self.replay, &self.purpose) {
-            (Some(replayed), _) if replayed.replay.needs_check() => replayed.statements.clone(),
+            (Some(replayed), Purpose::Source { .. }) => replayed.statements.clone(),
             (None, Purpose::Source { .. } | Purpose::Target { .. }) => (self.from..=self.until).collect(),
             _ => Vec::new(),
         };
@@ -257,8 +257,7 @@ impl WantedWatch {
             Purpose::Source { .. } | Purpose::Target { .. } => {
                 self.replay.is_none() && situation.accepts(COPIED_MEANWHILE) && is_long()
             }
-            Purpose::Chunks => !within.last().is_some_and(is_chunked),
-            Purpose::Key { loses_source: false } => !within.iter().any(is_chunked),
+            Purpose::Chunks | Purpose::Key { loses_source: false } => !within.iter().any(is_chunked),
             Purpose::Reliance | Purpose::NewValues => !within.iter().any(is_stretched),
             Purpose::Key { loses_source: true } => {
                 within.iter().all(|one| one.rows().is_none_or(|it| it.parts.is_none()))

@@ -18,6 +18,7 @@ pub fn tests() -> Vec<Test> {
         test!(Full, nulls_are_filled_before_not_null),
         test!(Full, a_trigger_fires_once_for_each_filled_null),
         test!(Full, a_write_that_waits_for_the_fill_is_a_clients),
+        test!(Full, a_value_in_a_row_that_the_fill_leaves_out_is_a_clients),
         test!(Quick, a_source_that_cannot_be_replayed_goes_only_if_it_is_unchanged),
         test!(Full, a_second_read_forgets_no_write),
         test!(Full, a_loop_does_not_run_twice_after_a_question),
@@ -175,6 +176,20 @@ async fn a_write_that_waits_for_the_fill_is_a_clients() -> Result<(), Error> {
     written?;
     assert_eq!(error_code(tool.query_drop(DROP).await), Some(NEEDS_ANSWER));
     assert_says(&deploy.exit(1).expect_code(1), &["id = 2: stored is cents = NULL"]);
+    Ok(())
+}
+
+async fn a_value_in_a_row_that_the_fill_leaves_out_is_a_clients() -> Result<(), Error> {
+    let sandbox = shared().await;
+    anew(&sandbox, "src_left_out").await?;
+    let deploy = Deploy::start(&sandbox, "src_left_out", &["--accept", "data-loss,keep-client-values"]);
+    let mut tool = deploy.session(&FILL[..2]).await;
+    application(&sandbox, "src_left_out", "UPDATE t SET cents = -1 WHERE id = 3").await?;
+    send(&mut tool, &["UPDATE t SET cents = total * 100 WHERE id < 3", "COMMIT"]).await;
+    application(&sandbox, "src_left_out", "UPDATE t SET total = 7 WHERE id = 1").await?;
+    send(&mut tool, &[DROP]).await;
+    deploy.exit(0).expect_code(0);
+    assert_eq!(value(&sandbox, "SELECT GROUP_CONCAT(cents ORDER BY id) FROM src_left_out.t").await?, "700,200,-1");
     Ok(())
 }
 

@@ -23,6 +23,7 @@ pub fn tests() -> Vec<Test> {
         test!(Quick, a_savepoint_begins_a_transaction),
         test!(Quick, a_rollback_leaves_no_row_changed),
         test!(Full, a_rollback_erases_no_value_of_a_client),
+        test!(Full, a_reset_beside_a_client_of_the_column_is_reported),
         test!(Quick, chunks_defeat_no_setting_of_the_session),
         test!(Quick, rows_that_a_rollback_leaves_are_named_and_not_changed_twice),
         test!(Full, every_end_without_a_commit_strands_the_rows),
@@ -228,6 +229,20 @@ async fn a_rollback_leaves_no_row_changed() -> Result<(), Error> {
     send(&mut tool, &["UPDATE t SET twice = 2 * id", "COMMIT"]).await;
     assert_says(&deploy.exit(0).expect_code(0), &[" chunks", "so those columns are reset"]);
     assert_eq!(value(&sandbox, "SELECT SUM(twice = 2 * id) FROM tx_undone.t").await?, LARGE.to_string());
+    Ok(())
+}
+
+async fn a_reset_beside_a_client_of_the_column_is_reported() -> Result<(), Error> {
+    let sandbox = shared().await;
+    tables(&sandbox, "tx_used", LARGE).await?;
+    let deploy = Deploy::start(&sandbox, "tx_used", &["--yes"]);
+    let fill = ["SET AUTOCOMMIT = 0", "ALTER TABLE t ADD b BIT(1) NOT NULL DEFAULT b'0'", "UPDATE t SET b = 1"];
+    let mut tool = deploy.session(&fill).await;
+    sandbox.nodes()[1].execute("SET wsrep_sync_wait = 7; UPDATE tx_used.t SET id = -1 WHERE id = 1").await?;
+    all_caught_up(&sandbox).await;
+    send(&mut tool, &["ROLLBACK"]).await;
+    assert_says(&deploy.exit(0).expect_code(7), &["Clients have used tx_used.t"]);
+    assert_eq!(value(&sandbox, "SELECT SUM(b) FROM tx_used.t WHERE id > 0").await?, "0");
     Ok(())
 }
 

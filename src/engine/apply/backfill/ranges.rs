@@ -82,6 +82,9 @@ impl<'a> Ranges<'a> {
     }
 }
 
+/// The most keys in one condition. The server would turn a list of 1,000 into a subquery.
+pub(crate) const KEYS_PER_QUERY: usize = 500;
+
 pub(crate) fn select_keys(parts: &Chunks) -> String {
     format!("SELECT {} FROM {}", parts.key_literals_sql(), parts.table.quoted())
 }

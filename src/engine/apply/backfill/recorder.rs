@@ -1,12 +1,12 @@
 //! Takes the [`Fingerprints`] of a migration tool's fill: with each chunk, or right after a statement that runs whole.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use sha2::{Digest, Sha256};
 
 use super::cells::Cells;
 use super::chunk_size::ChunkSize;
-use super::ranges::{Key, Ranges, keys, last_key};
+use super::ranges::{KEYS_PER_QUERY, Key, Ranges, keys, last_key};
 use super::walk::KeyWalk;
 use crate::cluster::{ClusterError, Session};
 use crate::dml::Chunks;
@@ -105,6 +105,44 @@ impl<'a> Recorder<'a> {
         let mut all = Vec::new();
         for_each_range(session, self.target, async |session, range| {
             all.extend(self.fingerprints(session, range, clients_rows).await?);
+            Ok(())
+        })
+        .await?;
+        Ok(all)
+    }
+
+    /// The fingerprints of these rows, by the [marks](mark_of_row) of their keys.
+    pub(crate) async fn fingerprints_of(
+        &self,
+        session: &mut Session,
+        rows: &[Key],
+    ) -> Result<BTreeMap<u64, u64>, ClusterError> {
+        let mut all = BTreeMap::new();
+        for part in rows.chunks(KEYS_PER_QUERY) {
+            let found = self.cells.fingerprints(session, &self.target.one_of(None, part)).await?;
+            all.extend(found.into_iter().map(|(key, fingerprint)| (mark_of_row(&key), fingerprint)));
+        }
+        Ok(all)
+    }
+
+    /// [`Self::all_fingerprints`] after a statement that has changed only its `own` rows. Clients may have written any other meanwhile.
+    pub(crate) async fn fingerprints_beside(
+        &self,
+        session: &mut Session,
+        clients_rows: &BTreeSet<Key>,
+        own: &BTreeMap<u64, u64>,
+    ) -> Result<Vec<u64>, ClusterError> {
+        let mut all = Vec::new();
+        for_each_range(session, self.target, async |session, range| {
+            // In this order, a write between the two reads counts as a client's.
+            let present = self.cells.fingerprints(session, range).await?;
+            let written = self.clients_rows(session, range).await?;
+            for (key, fingerprint) in present {
+                let mark = mark_of_row(&key);
+                let of_fill = own.get(&mark).copied().or_else(|| (!written.contains(&key)).then_some(fingerprint));
+                all.push(mark);
+                all.extend(of_fill.filter(|_| !clients_rows.contains(&key)));
+            }
             Ok(())
         })
         .await?;

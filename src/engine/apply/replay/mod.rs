@@ -17,7 +17,7 @@ use tokio::time::Instant;
 
 use super::backfill::chunk_size::ChunkSize;
 use super::backfill::progress::ScanProgress;
-use super::backfill::ranges::{Key, Ranges, estimated_rows, keys, last_key};
+use super::backfill::ranges::{KEYS_PER_QUERY, Key, Ranges, estimated_rows, keys, last_key};
 use super::backfill::throttle::Throttle;
 use super::backfill::walk::KeyWalk;
 use super::context::Context;
@@ -43,8 +43,6 @@ const SETUP: &str = "SET SESSION default_tmp_storage_engine = IFNULL(@@enforce_s
                      SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1";
 /// The most rows that one transaction replays.
 const BATCH: usize = 100;
-/// The most keys in one condition. The server would turn a list of 1,000 into a subquery.
-const KEYS_PER_QUERY: usize = 500;
 /// An application may write the old and the new column in two statements. It gets this long for the second one.
 const SECOND_LOOK_AFTER: Duration = Duration::from_millis(200);
 
@@ -102,6 +100,10 @@ impl<'a> Replayer<'a> {
             true => Unwatched::WithFingerprints,
             false => Unwatched::Blindly,
         });
+        // No source goes after such a fill, so a client's value loses nothing.
+        if watch.ends_after_rows && replay.copies.is_none() {
+            judge.keep_client_values();
+        }
         open.session.query_all(SETUP).await?;
         // The server looks the keys up only if they are few of the table's. A scan would wait for every client's row.
         let batch_size = (estimated_rows(&mut open.session, source).await? as usize / 10).clamp(1, BATCH);

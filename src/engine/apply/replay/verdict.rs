@@ -140,6 +140,10 @@ impl Judge {
         }
     }
 
+    pub(super) fn keep_client_values(&mut self) {
+        self.answer.get_or_insert(Verdict::Keep);
+    }
+
     /// `is_gone`: the source has no such row.
     fn writer(&self, row: &Row, is_gone: bool) -> Writer {
         let has = |wanted: WatchRecord| row.records.iter().any(|(_, kind)| *kind == wanted);

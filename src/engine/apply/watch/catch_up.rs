@@ -38,7 +38,7 @@ pub(crate) async fn before_rest_of_rows(cx: &mut Context<'_>) -> Result<(), Answ
     Ok(())
 }
 
-/// After the chunks that fill a new table: replays them on the rows that clients have written meanwhile, at last behind a fence.
+/// After the chunks that fill a new table, or several fills of one column: replays them on the rows that clients have written meanwhile, at last behind a fence.
 pub(crate) async fn after_rows(cx: &mut Context<'_>) -> Result<(), Answer> {
     let all = cx.pass.statements().into_iter().flat_map(|statement| &statement.watches);
     let watches = Vec::from_iter(all.filter(|watch| watch.ends_after_rows));

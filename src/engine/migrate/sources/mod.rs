@@ -13,6 +13,7 @@
 //! after it. `plan/past.rs` says what a statement reads, changes and removes; the [`ledger`] remembers, and the [`probe`] reads.
 
 mod clients;
+mod filling;
 pub(super) mod fingerprint_store;
 mod ledger;
 mod probe;
@@ -20,6 +21,7 @@ mod probe;
 use std::collections::{BTreeMap, BTreeSet};
 
 use clients::Clients;
+use filling::Filling;
 pub(super) use ledger::Ledger;
 use ledger::{Evidence, Step};
 use probe::Probe;
@@ -27,7 +29,6 @@ use probe::Probe;
 use crate::cluster::{ClusterError, Connector};
 use crate::ddl::ast::{Body, Kind, ObjectName};
 use crate::endpoint::{Committed, Reply, Write};
-use crate::engine::apply::backfill::ranges::Key;
 use crate::engine::apply::context::fingerprints::{Fill, Fingerprints};
 use crate::engine::apply::watch::checksums;
 use crate::migration::is_framework_table;
@@ -61,15 +62,6 @@ struct AfterCommit {
     fill: Option<Filling>,
     is_of_rows: bool,
     made: NewNames,
-}
-
-/// A statement of a fill, until its fingerprints are noted.
-struct Filling {
-    fill: Fill,
-    /// The rows in which clients had stored a value before it. `None` if the fill gets no fingerprints.
-    clients_rows: Option<BTreeSet<Key>>,
-    /// The fingerprints that were taken while it held its rows.
-    taken: Option<Vec<u64>>,
 }
 
 /// What a statement needs so that it loses no write of a client.
@@ -160,35 +152,26 @@ impl<'a> Sources<'a> {
     /// The fill to which that row change belongs, if it gets fingerprints.
     pub(super) fn fill_of(&self, digest: &str) -> Option<Fill> {
         let filling = self.uncommitted.get(digest)?.fill.as_ref()?;
-        filling.clients_rows.is_some().then(|| filling.fill.clone())
+        filling.gets_fingerprints().then(|| filling.fill.clone())
     }
 
     /// Takes the fingerprints that the chunks of that row change have taken.
     pub(super) fn note_chunks(&mut self, digest: &str, fingerprints: Option<Vec<u64>>) {
         if let Some(filling) = self.uncommitted.get_mut(digest).and_then(|it| it.fill.as_mut()) {
-            filling.taken = fingerprints;
+            filling.note_chunks(fingerprints);
         }
     }
 
-    /// Takes the fingerprints of a fill that has run whole. A client that waits for one of its rows writes right after the commit,
-    /// and that value would then pass for the fill's own.
+    /// Notes that clients have had the time of its chunks to write around that row change.
+    pub(super) fn note_as_chunked(&mut self, digest: &str) {
+        self.ledger.update(|sent| sent.digest == digest, |sent| sent.was_chunked = true);
+    }
+
+    /// Takes the fingerprints of a fill that has run whole, and has not committed yet.
     pub(super) async fn see_uncommitted_fill(&mut self, digest: &str) {
-        if let Some(filling) = self.uncommitted.get_mut(digest).and_then(|it| it.fill.as_mut())
-            && let Some(clients_rows) = &filling.clients_rows
-        {
-            filling.taken = self.probe.uncommitted_fingerprints(&filling.fill, &self.fingerprints, clients_rows).await;
+        if let Some(filling) = self.uncommitted.get_mut(digest).and_then(|it| it.fill.as_mut()) {
+            filling.see_uncommitted(&self.probe, &self.fingerprints).await;
         }
-    }
-
-    async fn begin_filling(&self, (id, replay): (String, Replay), dialect: Dialect) -> Filling {
-        let fill = Fill { earlier: self.replays.get(&id).cloned(), id, replay, dialect };
-        let clients_rows = match &fill.earlier {
-            _ if !self.probe.may_fingerprint(&fill).await => None,
-            Some(_) if self.fingerprints.knows(&fill.id) => self.probe.clients_rows(&fill, &self.fingerprints).await,
-            Some(_) => None,
-            None => Some(BTreeSet::new()),
-        };
-        Filling { fill, clients_rows, taken: None }
     }
 
     /// Goes on with the ledger of an unfinished start. No fill of it is replayed if somebody has changed the definitions since.
@@ -445,7 +428,10 @@ impl<'a> Sources<'a> {
         if sent.kind != SentKind::Query {
             let is_of_rows = sent.kind == SentKind::Rows;
             let fill = match fill {
-                Some(fill) => Some(self.begin_filling(fill, dialect).await),
+                Some((id, replay)) => {
+                    let fill = Fill { earlier: self.replays.get(&id).cloned(), id, replay, dialect };
+                    Some(Filling::begin(&self.probe, fill, &sent, &self.fingerprints).await)
+                }
                 None => None,
             };
             self.uncommitted.insert(sent.digest.clone(), AfterCommit { changes, fill, is_of_rows, made });
@@ -499,14 +485,11 @@ impl<'a> Sources<'a> {
             fills.extend(fill.map(|it| (it.fill.id.clone(), it)));
         }
         self.take_checksums(changed).await;
-        for (id, Filling { fill, clients_rows, taken }) in fills {
-            let stored = match (taken, clients_rows) {
-                (None, Some(clients_rows)) => self.probe.fingerprints(&fill, &self.fingerprints, &clients_rows).await,
-                (taken, _) => taken,
-            };
+        for (id, mut filling) in fills {
+            let stored = filling.fingerprints(&self.probe, &self.fingerprints).await;
             self.fingerprints.by_fill().remove(&id);
             stored.into_iter().for_each(|stored| self.fingerprints.add(&id, stored));
-            self.replays.insert(id, fill.replay);
+            self.replays.insert(id, filling.fill.replay);
         }
     }
 

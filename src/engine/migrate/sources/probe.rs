@@ -22,7 +22,7 @@ use crate::text::thousands;
 use crate::usage::Program;
 
 /// The most rows of a table that gets checksums. The tool waits for that scan, even if it only reads one row.
-const MOST_COMPARED_ROWS: u64 = 1_000_000;
+pub(super) const MOST_COMPARED_ROWS: u64 = 1_000_000;
 const SEE_ALL_COMMITS: &str = "SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1";
 
 pub(super) struct Probe<'a> {
@@ -126,40 +126,8 @@ impl Probe<'_> {
         self.record(fill, known, async |recorder, session| recorder.all_clients_rows(session).await).await
     }
 
-    /// What a statement of a fill has just stored as one transaction.
-    pub(super) async fn fingerprints(
-        &self,
-        fill: &Fill,
-        known: &Fingerprints,
-        clients_rows: &BTreeSet<Key>,
-    ) -> Option<Vec<u64>> {
-        self.record(fill, known, async |recorder, session| recorder.all_fingerprints(session, clients_rows).await).await
-    }
-
-    /// The same before its commit, which only the tool's own node can show.
-    pub(super) async fn uncommitted_fingerprints(
-        &self,
-        fill: &Fill,
-        known: &Fingerprints,
-        clients_rows: &BTreeSet<Key>,
-    ) -> Option<Vec<u64>> {
-        let node = self.connector.nodes().iter().find(|node| node.name == self.tools_node)?;
-        let mut session = self.connector.observer(node).await.ok()?;
-        let read = async {
-            let Some(recorder) = Recorder::open(&mut session, fill, known).await? else { return Ok(None) };
-            session.query_all("SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED; START TRANSACTION").await?;
-            recorder.all_fingerprints(&mut session, clients_rows).await.map(Some)
-        };
-        let read = read.await;
-        // A session that is still in the transaction must not serve another reader.
-        if session.roll_back().await.is_ok() {
-            session.close().await;
-        }
-        read.inspect_err(|error| tracing::info!("A fill could not be read before its commit. {error}")).ok()?
-    }
-
     /// `None` if the rows cannot be read. Without fingerprints a replay only asks more.
-    async fn record<T>(
+    pub(super) async fn record<T>(
         &self,
         fill: &Fill,
         known: &Fingerprints,

@@ -1,5 +1,6 @@
 //! The tables that a plan concerns, as every node defines them.
 
+mod ancestors;
 pub(super) mod busy;
 pub(super) mod unpacked;
 
@@ -152,6 +153,13 @@ pub(super) async fn read_tables(
         }
     }
     know_implicit_keys(connector, node, named, &mut seen).await;
+    if (named.changes_rows || !named.key_columns.is_empty())
+        && let Err(error) = Box::pin(ancestors::add(connector, node, &mut seen.catalog)).await
+    {
+        let saw =
+            format!("The tables whose foreign keys cascade into those of the migration could not be read: {error}");
+        seen.findings.push(Finding::new("same-definition", Verdict::Unseen, saw, ""));
+    }
     seen.findings.extend(check_definitions_agree(&snapshots));
     seen.before = seen.catalog.clone();
     seen
