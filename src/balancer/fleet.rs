@@ -245,6 +245,22 @@ impl Fleet {
         Ok(routes)
     }
 
+    /// [`Balancer::uses_spares`] for a route of `node`.
+    pub(crate) async fn uses_spares(&self, node: &str, route: &Route) -> Result<bool, Error> {
+        match self.balancers.iter().find(|balancer| balancer.label() == route.balancer) {
+            Some(balancer) => retry_while_unreachable(|| balancer.uses_spares(node, &route.backend)).await,
+            None => Ok(false),
+        }
+    }
+
+    /// [`Balancer::hand_over`] in all balancers.
+    pub(crate) async fn hand_over(&self, from: &str, to: &str) -> Result<(), Error> {
+        for balancer in &self.balancers {
+            retry_while_unreachable(|| balancer.hand_over(from, to)).await?;
+        }
+        Ok(())
+    }
+
     /// Whether every balancer can be used: reachable, willing, and with all names known. Changes nothing.
     ///
     /// # Errors

@@ -127,6 +127,17 @@ pub trait Balancer: Send + Sync {
         Box::pin(async { Ok(Vec::new()) })
     }
 
+    /// Whether a drain of `node` would send sessions to the [`Route::spare`] nodes of `backend`. The node may be out for an instant
+    /// to find that out, so this is only for a drain that is about to begin.
+    fn uses_spares<'a>(&'a self, _node: &'a str, _backend: &'a str) -> Pending<'a, bool> {
+        Box::pin(async { Ok(false) })
+    }
+
+    /// Sends new sessions to `to` where the balancer has chosen `from` for all of them by chance, and would choose by chance again.
+    fn hand_over<'a>(&'a self, _from: &'a str, _to: &'a str) -> Pending<'a, ()> {
+        Box::pin(async { Ok(()) })
+    }
+
     /// The queries that it has seen and that hold one of these names, in lower case; `None` when it keeps none.
     fn queries<'a>(&'a self, _names: &'a [String]) -> Pending<'a, Option<Kept>> {
         Box::pin(async { Ok(None) })

@@ -55,6 +55,8 @@ pub struct Route {
     pub backend: String,
     pub with: Vec<String>,
     pub without: Vec<String>,
+    /// Further backups, which may share the sessions with those of `without`. That shows only once the node is out.
+    pub spare: Vec<String>,
     /// A stick table sends all sessions to the node, until a drain clears it.
     pub is_stuck: bool,
 }

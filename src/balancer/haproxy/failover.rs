@@ -3,9 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use super::tables::Server;
+use super::tables::{Server, spreads_over_backups};
 use super::{HaProxy, standing};
-use crate::balancer::{Error, Route, Traffic};
+use crate::balancer::{Error, Route, Standing, Traffic, Trouble};
 use crate::plan::Failover;
 
 impl HaProxy {
@@ -47,8 +47,10 @@ impl HaProxy {
         let (process, _, servers) = self.current_servers().await?;
         let mut entries = Vec::new();
         for name in self.servers.keys() {
-            // A node that HAProxy does not know has no entries.
-            let of_node = self.stick_entries_of(process, name, &servers).await.unwrap_or_default();
+            let of_node = match self.stick_entries_of(process, name, &servers).await {
+                Err(_) if !servers.iter().any(|server| self.is_server_of_node(name, server)) => continue,
+                of_node => of_node?,
+            };
             entries.extend(of_node.into_iter().map(|entries| (name.as_str(), entries)));
         }
         let route = |backend: &String| {
@@ -63,9 +65,66 @@ impl HaProxy {
                 nodes
             };
             let (balancer, is_stuck) = (self.label.clone(), stuck == Some(node));
-            Route { balancer, backend: backend.clone(), with: recipients(true), without: recipients(false), is_stuck }
+            let spare =
+                self.spare_backups(backend, &servers, node).into_iter().map(|it| self.name_in_route(it)).collect();
+            Route {
+                balancer,
+                backend: backend.clone(),
+                with: recipients(true),
+                without: recipients(false),
+                spare,
+                is_stuck,
+            }
         };
         Ok(self.backends.iter().map(route).collect())
+    }
+
+    /// The backups after the first, if `node` is the last server of the backend that is no backup.
+    fn spare_backups<'a>(&self, backend: &str, servers: &'a [Server], node: &str) -> Vec<&'a Server> {
+        let with = |wanted| servers.iter().filter(move |it| it.backend == backend && standing(it) == wanted);
+        match Vec::from_iter(with(Standing::Serving))[..] {
+            [only] if self.is_server_of_node(node, only) => with(Standing::Backup).skip(1).collect(),
+            _ => Vec::new(),
+        }
+    }
+
+    /// Finds out whether a drain of `node` would send sessions to its spare backups.
+    ///
+    /// HAProxy shows that only while the node is out. So one request drains it, reads, and puts it back, which took 0.5 ms on the
+    /// socket of 2.6.12. The request also ends a session that an unused spare has got in that moment, or a pool would keep it.
+    pub(super) async fn try_spares(&self, node: &str, backend: &str) -> Result<bool, Error> {
+        let (process, _, servers) = self.current_servers().await?;
+        let spares = self.spare_backups(backend, &servers, node);
+        let place = self.servers_of_node(node, &servers)?.into_iter().find(|place| place.backend == backend);
+        let Some(name) = place.filter(|_| !spares.is_empty()).map(Server::full_name) else { return Ok(false) };
+        let mut commands = vec![
+            format!("set server {name} state drain"),
+            format!("show stat {backend} -1 -1"),
+            format!("set server {name} state ready"),
+        ];
+        let unused = spares.iter().filter(|spare| spare.sessions == 0);
+        commands.extend(unused.map(|spare| format!("shutdown sessions server {}", spare.full_name())));
+        let request = Vec::from_iter(commands.iter().map(|command| process.prefix() + command)).join("; ");
+        tracing::info!(balancer = self.label, command = request, "HAProxy command");
+        spreads_over_backups(&self.socket.ask(&request).await?, backend).ok_or_else(|| {
+            self.error(Trouble::NotObeyed, format!("HAProxy has not shown which backups take over from {name}."))
+        })
+    }
+
+    /// Points the stick tables that send all sessions to `from` at `to`, where their backend spreads sessions over both.
+    pub(super) async fn move_stuck_sessions(&self, from: &str, to: &str) -> Result<(), Error> {
+        let (process, _, servers) = self.current_servers().await?;
+        for entries in self.stick_entries_of(process, from, &servers).await? {
+            let is_shared = |backend: &String| {
+                let among = self.balanced_among(backend, &servers, from, true);
+                entries.may_steer(backend, &servers) && [from, to].iter().all(|node| among.iter().any(|it| it == node))
+            };
+            let heir = servers.iter().find(|it| self.is_server_of_node(to, it) && is_shared(&it.backend));
+            if let Some(heir) = heir {
+                self.point_at(process, &entries, heir).await?;
+            }
+        }
+        Ok(())
     }
 
     /// The nodes among which a backend chooses for a new session, with `node` or without it. Another server stands under its own name.
@@ -77,11 +136,16 @@ impl HaProxy {
         let usable = servers.iter().filter(|server| server.backend == backend).filter(is_in);
         let (backups, mut chosen): (Vec<&Server>, _) = usable.partition(|server| server.backup);
         if chosen.is_empty() {
-            chosen.extend(backups.first());
+            let used = if backups.iter().any(|server| server.shares_with_backups) { backups.len() } else { 1 };
+            chosen.extend(backups.into_iter().take(used));
         } else if chosen[0].balances_first {
             chosen = Vec::from_iter(chosen.into_iter().min_by_key(|server| server.id));
         }
-        chosen.into_iter().map(|server| self.node_of(server).cloned().unwrap_or_else(|| server.full_name())).collect()
+        chosen.into_iter().map(|server| self.name_in_route(server)).collect()
+    }
+
+    fn name_in_route(&self, server: &Server) -> String {
+        self.node_of(server).cloned().unwrap_or_else(|| server.full_name())
     }
 
     fn node_of(&self, server: &Server) -> Option<&String> {

@@ -486,6 +486,14 @@ impl Balancer for HaProxy {
         Box::pin(self.read_routes(node))
     }
 
+    fn uses_spares<'a>(&'a self, node: &'a str, backend: &'a str) -> Pending<'a, bool> {
+        Box::pin(self.try_spares(node, backend))
+    }
+
+    fn hand_over<'a>(&'a self, from: &'a str, to: &'a str) -> Pending<'a, ()> {
+        Box::pin(self.move_stuck_sessions(from, to))
+    }
+
     fn traffic(&self) -> Pending<'_, Option<Traffic>> {
         Box::pin(async { self.read_traffic().await.map(Some) })
     }

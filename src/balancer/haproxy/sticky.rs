@@ -6,6 +6,7 @@
 //! each look looks for them again.
 
 use std::fmt;
+use std::net::IpAddr;
 
 use super::tables::Server;
 use super::{HaProxy, Process};
@@ -96,6 +97,32 @@ impl HaProxy {
         }
         Ok(())
     }
+
+    /// Gives `entries` to the server `heir`, unless their table sends other keys elsewhere.
+    pub(super) async fn point_at(&self, process: Process, entries: &StickEntries, heir: &Server) -> Result<(), Error> {
+        let (prefix, table) = (process.prefix(), &entries.table);
+        let shown = self.socket.ask(&format!("{prefix}show table {table}")).await?;
+        let keys = client_keys(&shown);
+        if keys.len() > entries.entries {
+            return Ok(());
+        }
+        for key in keys {
+            // An entry also holds its server's name, which counts first and cannot be set. So the entry is made anew.
+            let id = heir.id;
+            let renew =
+                format!("clear table {table} key {key}; {prefix}set table {table} key {key} data.server_id {id}");
+            self.send_change(process, &renew).await?;
+        }
+        Ok(())
+    }
+}
+
+/// The key of each entry that is shown, if all are addresses or numbers. Any other key is a client's text, and goes into no command.
+fn client_keys(show_table: &str) -> Vec<&str> {
+    let entries = show_table.lines().filter(|line| line.starts_with("0x"));
+    let keys = Vec::from_iter(entries.filter_map(|line| line.split(' ').find_map(|word| word.strip_prefix("key="))));
+    let is_plain = |key: &&str| key.parse::<IpAddr>().is_ok() || key.parse::<u64>().is_ok();
+    if keys.iter().all(is_plain) { keys } else { Vec::new() }
 }
 
 /// The names of the tables that hold anything: `# table: NAME, type: ip, size:1024, used:1`.
@@ -129,6 +156,8 @@ mod tests {
             0x55d: key=127.0.0.1 use=0 exp=0 shard=0 server_id=2 server_key=n2\n0x55e: key=10.0.0.9 use=1 exp=7 server_id=2\n\
             0x55f: key=10.0.0.8 use=0 exp=7 server_id=2 server_key=-\n";
         assert_eq!(server_keys(entries), [Some("n2".to_owned()), None, None]);
+        assert_eq!(client_keys(entries), ["127.0.0.1", "10.0.0.9", "10.0.0.8"]);
+        assert!(client_keys(&entries.replace("10.0.0.9", "a;b")).is_empty());
         assert!(server_keys("Data type not stored in this table\n").is_empty());
     }
 }

@@ -31,6 +31,8 @@ pub(super) struct Server {
     pub backup: bool,
     /// Its backend has `balance first`: the server with the lowest number gets all sessions that it can take.
     pub balances_first: bool,
+    /// Its backend is seen to spread sessions over its backups now; see [`spreads_over_backups`].
+    pub shares_with_backups: bool,
     pub sessions: u64,
     /// Sessions that the server has received since the process started.
     pub begun: u64,
@@ -104,6 +106,10 @@ pub(super) fn servers(state: &str, stat: &str) -> Option<Vec<Server>> {
                 .filter(|server| server.backend == backend)
                 .for_each(|server| server.balances_first = true);
         }
+        if name == "BACKEND" && row.text("act") == Some("0") && spreads_over_backups(stat, backend) == Some(true) {
+            let of_backend = servers.iter_mut().filter(|server| server.backend == backend);
+            of_backend.for_each(|server| server.shares_with_backups = true);
+        }
         let Some(server) = servers.iter_mut().find(|server| server.backend == backend && server.name == name) else {
             continue; // FRONTEND, BACKEND and listeners.
         };
@@ -116,6 +122,23 @@ pub(super) fn servers(state: &str, stat: &str) -> Option<Vec<Server>> {
     }
     // A server without its row in the second table was not seen whole.
     servers.iter().all(|server| !server.status.is_empty()).then_some(servers)
+}
+
+/// Whether a backend has `option allbackups`, by its rows of `show stat`; `None` if they cannot show it.
+///
+/// No command prints that option. But while only backups are left, the backend's weight is the sum of theirs with the option, and
+/// that of the first one without it (`update_backend_weight` in HAProxy's `backend.c`).
+pub(super) fn spreads_over_backups(stat: &str, backend: &str) -> Option<bool> {
+    let header: Vec<&str> = stat.lines().find_map(|line| line.strip_prefix("# "))?.split(',').collect();
+    let rows = stat.lines().map(|line| Row { header: &header, cells: split_csv(line) });
+    let (total, servers): (Vec<Row<'_>>, Vec<_>) =
+        rows.filter(|row| row.text("pxname") == Some(backend)).partition(|row| row.text("svname") == Some("BACKEND"));
+    let total = total.first().filter(|total| total.text("act") == Some("0"))?;
+    let takes_sessions = |row: &&Row<'_>| {
+        row.counter("bck") > 0 && row.text("status").is_some_and(|it| it.starts_with("UP") || it == "no check")
+    };
+    let heaviest = servers.iter().filter(takes_sessions).map(|row| row.counter("weight")).max();
+    Some(total.number::<u64>("weight")? > heaviest.unwrap_or(0))
 }
 
 fn read_state(text: &str) -> Option<Vec<Server>> {
@@ -211,6 +234,26 @@ mod tests {
         galera,BACKEND,0,7,9,0,0,UP,0,,0,\n";
 
     #[test]
+    fn all_backups_show_in_the_weight_once_no_other_server_is_left() {
+        for (third, weight, active, expected) in [
+            ("no check,4", 14, 0, Some(true)),
+            ("UP 1/3,4", 10, 0, Some(false)),
+            ("UP,40", 10, 0, Some(false)),
+            ("UP,4", 1, 1, None),
+        ] {
+            let stat = format!(
+                "\n# pxname,svname,status,weight,act,bck\nb,n1,DRAIN,1,1,0\nb,n2,UP,10,0,1\nb,n3,{third},0,1\n\
+                 b,n4,MAINT,99,0,1\nb,BACKEND,UP,{weight},{active},2\n\n"
+            );
+            assert_eq!(
+                (spreads_over_backups(&stat, "b"), spreads_over_backups(&stat, "c")),
+                (expected, None),
+                "{stat}"
+            );
+        }
+    }
+
+    #[test]
     fn two_tables_make_one() {
         let servers = servers(STATE, STAT).unwrap();
         assert_eq!(
@@ -233,6 +276,7 @@ mod tests {
                     status: "DOWN".into(),
                     backup: false,
                     balances_first: false,
+                    shares_with_backups: false,
                     sessions: 3,
                     begun: 8,
                     errors: 12,

@@ -39,13 +39,13 @@ pub(crate) async fn trial(
     // The trial has a fleet of its own, because a balancer takes a capture for the beginning of a drain.
     let fleet = away::fleet(&settings.balancers, connector, settings.policy.min_serving)?;
     fleet.capture(node, standby).await?;
-    Box::pin(read_only::check_drain(connector, &fleet, node, standby)).await
+    Box::pin(read_only::foresee_drain(connector, &fleet, node, standby)).await
 }
 
 /// Stops the balancers from sending new sessions to a node, unless its writes would fail elsewhere. Not cancel-safe: a balancer's
 /// state would be unknown.
 pub(crate) async fn drain(run: &ActiveRun<'_>, saved: &FleetSaved) -> Result<(), Error> {
-    Box::pin(read_only::check_drain(&run.connector, &run.fleet, &saved.node, None)).await?;
+    Box::pin(read_only::check_drain(&run.connector, &run.fleet, &saved.node)).await?;
     drain_regardless(run, saved).await
 }
 

@@ -12,17 +12,18 @@ use crate::cluster::Connector;
 use crate::join::join_all;
 
 /// Whether a node has `read_only`; `None` if it cannot be asked.
-pub(super) async fn has_read_only(connector: &Connector, name: &str) -> Option<bool> {
+pub(crate) async fn has_read_only(connector: &Connector, name: &str) -> Option<bool> {
     let now = connector.observe(connector.node(name).ok()?, provider).await.ok()?;
     Some(now.has_read_only)
 }
 
 /// The backends' routes with and without one node, and the nodes on them that have `read_only`.
+#[derive(Clone)]
 struct Routes<'a> {
     node: &'a str,
     routes: Vec<Route>,
     read_only: BTreeSet<String>,
-    /// The nodes of the run whose `read_only` could not be read.
+    /// The other nodes of the run whose `read_only` could not be read. They do not count as writable.
     unread: BTreeSet<String>,
 }
 
@@ -33,16 +34,21 @@ impl<'a> Routes<'a> {
         if !matters || fleet.traffic().await.is_ok_and(|traffic| traffic.moves_sessions) {
             routes.clear();
         }
-        let names = BTreeSet::from_iter(routes.iter().flat_map(|route| route.with.iter().chain(&route.without)));
+        let names =
+            BTreeSet::from_iter(routes.iter().flat_map(|it| it.with.iter().chain(&it.without).chain(&it.spare)));
         let seen =
             join_all(names.into_iter().map(async |name| (name.clone(), has_read_only(connector, name).await))).await;
         let with = |answer| seen.iter().filter(move |(_, seen)| *seen == answer).map(|(name, _)| name.clone());
-        let unread = with(None).filter(|name| connector.node(name).is_ok()).collect();
+        let unread = with(None).filter(|name| name != node && connector.node(name).is_ok()).collect();
         Ok(Self { node, routes, read_only: with(Some(true)).collect(), unread })
     }
 
+    fn may_reject_writes(&self, node: &str) -> bool {
+        self.read_only.contains(node) || self.unread.contains(node)
+    }
+
     fn all_take_writes(&self, nodes: &[String]) -> bool {
-        !nodes.is_empty() && !nodes.iter().any(|node| self.read_only.contains(node))
+        !nodes.is_empty() && !nodes.iter().any(|node| self.may_reject_writes(node))
     }
 
     /// The backend whose writes would fail if the node were drained, and the node that would reject them. `standby` gives up its
@@ -52,10 +58,39 @@ impl<'a> Routes<'a> {
         if self.read_only.contains(self.node) || others.iter().any(|route| self.all_take_writes(&route.without)) {
             return None;
         }
-        let rejects = |heir: &&String| self.read_only.contains(*heir) && Some(heir.as_str()) != standby;
+        let rejects = |heir: &&String| self.may_reject_writes(heir) && Some(heir.as_str()) != standby;
         let broken: Option<Vec<_>> =
             moved.into_iter().map(|route| Some((route, route.without.iter().find(rejects)?))).collect();
         broken?.into_iter().next()
+    }
+
+    /// Adds the spare backups that would get sessions to their routes. A balancer is tried only if its answer could refuse the drain.
+    async fn add_used_spares(&mut self, fleet: &Fleet) -> Result<(), Error> {
+        let mut worst = self.clone();
+        worst.routes.iter_mut().for_each(|route| route.without.extend(route.spare.clone()));
+        if self.broken_by_drain(None).is_some() || worst.broken_by_drain(None).is_none() {
+            return Ok(());
+        }
+        for route in &mut self.routes {
+            if route.spare.iter().any(|it| worst.may_reject_writes(it)) && fleet.uses_spares(self.node, route).await? {
+                route.without.append(&mut route.spare);
+            }
+        }
+        Ok(())
+    }
+
+    /// Fails if the drain would hand the writes to a node with `read_only`.
+    fn check_drain(&self, standby: Option<&str>) -> Result<(), Error> {
+        let (node, Some((route, heir))) = (self.node, self.broken_by_drain(standby)) else { return Ok(()) };
+        if self.unread.contains(heir) {
+            let text =
+                format!("Without {node}, the writes could go to {heir}, and it is unknown whether that has read_only.");
+            return Err(Error::new(Trouble::Unreachable, &route.balancer, text));
+        }
+        let text =
+            format!("Without {node}, backend {} could send the writes to {heir}, which has read_only.", route.backend);
+        let advice = format!("Switch read_only off on {heir} for the turn of {node}.");
+        Err(Error::new(Trouble::Refused, &route.balancer, text).hint(advice))
     }
 
     /// The backend whose writes would fail if the node were in rotation with `read_only`.
@@ -69,26 +104,22 @@ impl<'a> Routes<'a> {
     }
 }
 
-/// Fails if a drain of `node` would hand the writes to a node with `read_only`. `standby` gives that up before the drain.
-pub(super) async fn check_drain(
+/// Fails if a drain of `node` would hand the writes to a node with `read_only`. `standby` gives that up before the drain. Changes
+/// nothing, and so cannot tell whether spare backups get sessions.
+pub(super) async fn foresee_drain(
     connector: &Connector,
     fleet: &Fleet,
     node: &str,
     standby: Option<&str>,
 ) -> Result<(), Error> {
+    Routes::read(connector, fleet, node).await?.check_drain(standby)
+}
+
+/// Like [`foresee_drain`], for a drain that is journalled and begins now.
+pub(super) async fn check_drain(connector: &Connector, fleet: &Fleet, node: &str) -> Result<(), Error> {
     let mut routes = Routes::read(connector, fleet, node).await?;
-    let unread = Vec::from_iter(routes.unread.iter().filter(|name| *name != node).cloned());
-    routes.read_only.extend(unread);
-    let Some((route, heir)) = routes.broken_by_drain(standby) else { return Ok(()) };
-    if routes.unread.contains(heir) {
-        let text =
-            format!("Without {node}, the writes could go to {heir}, and it is unknown whether that has read_only.");
-        return Err(Error::new(Trouble::Unreachable, &route.balancer, text));
-    }
-    let text =
-        format!("Without {node}, backend {} could send the writes to {heir}, which has read_only.", route.backend);
-    let advice = format!("Switch read_only off on {heir} for the turn of {node}.");
-    Err(Error::new(Trouble::Refused, &route.balancer, text).hint(advice))
+    routes.add_used_spares(fleet).await?;
+    routes.check_drain(None)
 }
 
 /// Fails if `node`, which has `read_only`, would take the writes from a node that has not.
@@ -96,7 +127,7 @@ pub(super) async fn check_return(connector: &Connector, fleet: &Fleet, node: &st
     let routes = Routes::read(connector, fleet, node).await?;
     let Some(route) = routes.broken_by_read_only() else { return Ok(()) };
     let each = join_all(connector.nodes().iter().map(|other| has_read_only(connector, &other.name))).await;
-    if !each.contains(&Some(false)) {
+    if each.iter().all(|other| *other == Some(true)) {
         return Ok(());
     }
     let text = format!(
@@ -107,9 +138,16 @@ pub(super) async fn check_return(connector: &Connector, fleet: &Fleet, node: &st
     Err(Error::new(Trouble::Refused, &route.balancer, text))
 }
 
-/// Whether the writes would fail if `node` got `read_only`.
+/// Whether the writes would fail if `node` got `read_only`. It is an error if that depends on a node which cannot be read.
 pub(crate) async fn gets_all_writes(connector: &Connector, fleet: &Fleet, node: &str) -> Result<bool, Error> {
-    Ok(Routes::read(connector, fleet, node).await?.broken_by_read_only().is_some())
+    let mut routes = Routes::read(connector, fleet, node).await?;
+    let Some(balancer) = routes.broken_by_read_only().map(|route| route.balancer.clone()) else { return Ok(false) };
+    let unread = Vec::from_iter(std::mem::take(&mut routes.unread)).join(", ");
+    if routes.broken_by_read_only().is_some() {
+        return Ok(true);
+    }
+    let text = format!("It is unknown whether {node} is the writer now, because read_only cannot be read on {unread}.");
+    Err(Error::new(Trouble::Unreachable, balancer, text))
 }
 
 #[cfg(test)]
@@ -127,6 +165,7 @@ mod tests {
                 backend: text.to_owned(),
                 with: names(with),
                 without: names(without),
+                spare: Vec::new(),
                 is_stuck,
             }
         };
@@ -155,6 +194,16 @@ mod tests {
             let routes = routes(backends, read_only);
             assert_eq!(routes.broken_by_drain(None).map(|(_, heir)| heir.as_str()), heir, "{backends} {read_only}");
         }
+    }
+
+    #[test]
+    fn a_node_that_cannot_be_read_does_not_count_as_writable() {
+        let with_unread_b =
+            |backends, read_only| Routes { unread: ["b".to_owned()].into(), ..routes(backends, read_only) };
+        assert_eq!(with_unread_b("a/b", "").check_drain(None).unwrap_err().trouble, Trouble::Unreachable);
+        assert_eq!(with_unread_b("a/c b/b", "c").check_drain(None).unwrap_err().trouble, Trouble::Refused);
+        assert!(with_unread_b("a/c", "").check_drain(None).is_ok());
+        assert!(with_unread_b("a/c b/b", "").broken_by_read_only().is_some());
     }
 
     #[test]

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use galera_schema::sandbox::workload::{Profile, Window, Workload, fill, prepare};
 use galera_schema::sandbox::{Sandbox, Shape};
+use mysql_async::prelude::Queryable;
 use nix::sys::signal::Signal;
 
 use super::clients::{Pool, agent};
@@ -25,6 +26,8 @@ pub fn tests() -> Vec<Test> {
         test!(Full, a_writer_that_gets_read_only_in_its_turn_stays_out),
         test!(Long, a_lost_writer_that_returns_with_read_only_stays_out),
         test!(Full, the_writer_is_not_drained_for_a_node_with_read_only),
+        test!(Long, a_roll_stops_before_all_backups_share_the_writes),
+        test!(Long, a_standby_that_a_stick_table_has_chosen_gets_read_only_back),
         test!(Long, a_roll_that_has_lost_its_standby_waits_for_a_writable_one),
         test!(Long, each_method_with_lower_case_names),
         test!(Long, each_method_without_a_balancer_or_a_binlog),
@@ -240,6 +243,13 @@ async fn the_writer_is_not_drained_for_a_node_with_read_only() -> Outcome {
 
     let haproxy = &sandbox.haproxies()[0];
     let without_backups = std::fs::read_to_string(haproxy.config())?.replace(" backup", "");
+    reconfigure(&sandbox, with_all_backups).await?;
+    sandbox.nodes()[1].execute("SET GLOBAL read_only = OFF").await?;
+    let refused = schema(&file, &["balancer", "check", "--yes", "--node", "n1"]).await.expect_code(3);
+    super::says(&refused, "could send the writes to n3, which has read_only");
+    assert_all_home(&sandbox).await;
+    sandbox.nodes()[1].execute("SET GLOBAL read_only = ON").await?;
+
     for one_writer in ["balance first", "stick-table type ip size 1\n    stick on dst"] {
         std::fs::write(haproxy.config(), without_backups.replace("balance leastconn", one_writer))?;
         haproxy.reload().await?;
@@ -250,6 +260,61 @@ async fn the_writer_is_not_drained_for_a_node_with_read_only() -> Outcome {
     tables(&sandbox).await?;
     super::says(&schema(&file, &LIFTING_ROLL).await.expect_code(3), "could send the writes to n3");
     assert_all_home(&sandbox).await;
+    Ok(())
+}
+
+async fn reconfigure(sandbox: &Sandbox, edit: impl FnOnce(&str) -> String) -> Outcome {
+    let haproxy = &sandbox.haproxies()[0];
+    std::fs::write(haproxy.config(), edit(&std::fs::read_to_string(haproxy.config())?))?;
+    haproxy.reload().await?;
+    Ok(haproxy.wait_up(sandbox.nodes(), PATIENCE).await?)
+}
+
+fn with_all_backups(config: &str) -> String {
+    config.replace("balance leastconn", "balance leastconn\n    option allbackups")
+}
+
+async fn a_roll_stops_before_all_backups_share_the_writes() -> Outcome {
+    let sandbox = site(&[Shape::ReadOnlyStandbys]).await;
+    tables(&sandbox).await?;
+    reconfigure(&sandbox, with_all_backups).await?;
+    let (file, nodes) = (config(&sandbox, ""), sandbox.nodes());
+    super::says(&schema(&file, &LIFTING_ROLL).await.expect_code(6), "could send the writes to n3");
+    assert_eq!(nodes[1].value(READ_ONLY).await?.as_deref(), Some("ON"));
+    assert_all_home(&sandbox).await;
+    nodes[2].execute("SET GLOBAL read_only = OFF").await?;
+    schema(&file, &["resume", "--yes"]).await.expect_code(0);
+    assert_eq!(nodes[1].value(READ_ONLY).await?.as_deref(), Some("ON"));
+    ends_well(&sandbox).await
+}
+
+async fn a_standby_that_a_stick_table_has_chosen_gets_read_only_back() -> Outcome {
+    let sandbox = site(&[Shape::ReadOnlyStandbys]).await;
+    tables(&sandbox).await?;
+    let (file, nodes) = (config(&sandbox, ""), sandbox.nodes());
+    nodes[2].execute("SET GLOBAL read_only = OFF").await?;
+    let [first, second, third] = [0, 1, 2].map(|at| format!("server n{} 127.0.0.1:{}", at + 1, nodes[at].port()));
+    let reads = format!("\nbackend reads\n    mode tcp\n    {first} backup\n    {second}\n    {third} backup\n");
+    let sticky = "stick-table type ip size 1\n    stick on dst";
+    reconfigure(&sandbox, |text| text.replace(" backup", "").replace("balance leastconn", sticky) + &reads).await?;
+    let toml = std::fs::read_to_string(&file)?;
+    std::fs::write(&file, toml.replace(r#"backend = "galera""#, r#"backend = ["galera", "reads"]"#))?;
+    sandbox.haproxies()[0].ask("set table galera key 127.0.0.1 data.server_id 1").await?;
+    let reached = async || {
+        let mut client = mysql_async::Conn::new(sandbox.app_opts().unwrap()).await.unwrap();
+        let name: Option<String> = client.query_first("SELECT @@wsrep_node_name").await.unwrap();
+        client.disconnect().await.unwrap();
+        name.unwrap()
+    };
+    assert_eq!(reached().await, "n1");
+
+    let run = lifting_roll_at_drain(&file, 3);
+    assert_eq!(reached().await, "n2");
+    run.let_go();
+    let (code, said) = run.end_with_reason();
+    assert_eq!(code, 0, "{said}");
+    assert_eq!(nodes[1].value(READ_ONLY).await?.as_deref(), Some("ON"));
+    assert_eq!(reached().await, "n1");
     Ok(())
 }
 

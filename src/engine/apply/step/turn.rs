@@ -14,13 +14,14 @@ use crate::engine::apply::context::{Context, POLL, failed};
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::runtime::active_run::ActiveRun;
 use crate::engine::runtime::drain::{self, Ready};
+use crate::engine::runtime::named_locks;
 use crate::engine::runtime::node_state::set_desync;
-use crate::engine::runtime::read_only::gets_all_writes;
+use crate::engine::runtime::read_only::{gets_all_writes, has_read_only};
 use crate::engine::runtime::reporter::Reporter;
 use crate::engine::runtime::signals::Stop;
 use crate::engine::runtime::wait::Wait;
 use crate::event::Event;
-use crate::plan::Plan;
+use crate::plan::{LOCK_RELEASED, Plan};
 use crate::run::{Answer, Direction, Fault, FaultKind, Goal, State};
 
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
@@ -69,12 +70,18 @@ impl Turns {
         if stop.is_asked() {
             return Ok(Answer::Cancelled);
         }
+        if !Box::pin(wait_for_named_locks(cx, node, stop)).await? {
+            return Ok(Answer::Cancelled);
+        }
         // A writer that has got `read_only` since the plan has no writes to hand over.
         if let Some(standby) = read_only_standby(&cx.nodes, cx.plan, node)
             && !cx.nodes.provider(node).await?.has_read_only
         {
             set_read_only(&mut cx.nodes, &cx.run.reporter, standby, "OFF").await?;
             wait_for_monitors(cx, &name, stop.clone()).await;
+            // A table that the drain had cleared would stay empty at an idle site, and later choose a node with `read_only`.
+            let handed = cx.run.fleet.hand_over(&name, &cx.nodes.name(standby)).await;
+            handed.map_err(|error| balancer_fault(&cx.run.reporter, error))?;
         }
         drain::drain(&cx.run, saved).await.map_err(|error| balancer_fault(&cx.run.reporter, error))?;
         let Some(emptied) = wait_until_empty(cx, node, saved, stop).await? else { return Ok(Answer::Cancelled) };
@@ -85,9 +92,19 @@ impl Turns {
     /// Saves the balancer state of a standby that has taken over the writer's clients.
     pub(crate) async fn save_standby_state(&mut self, cx: &mut Context<'_>, node: usize) -> Result<(), Fault> {
         let Some(writer) = &cx.plan.writer else { return Ok(()) };
+        let name = cx.nodes.name(node);
+        // The writer's drain has let a stick table choose the standby. That is no failover, and must not outlast `read_only`.
+        if writer.read_only_standby.as_ref() == Some(&name)
+            && has_read_only(&cx.run.connector, &writer.node).await == Some(false)
+        {
+            cx.run
+                .fleet
+                .hand_over(&name, &writer.node)
+                .await
+                .map_err(|error| balancer_fault(&cx.run.reporter, error))?;
+        }
         let traffic =
             cx.run.fleet.traffic_with_retries().await.map_err(|error| balancer_fault(&cx.run.reporter, error))?;
-        let name = cx.nodes.name(node);
         // A standby gets `read_only` back while it is drained, because a write that meets it would fail.
         let gets_read_only = standby_after_turn(cx, node).await? == Standby::GetsReadOnly;
         if gets_read_only {
@@ -343,6 +360,34 @@ async fn wait_until_empty(
         emptied = drain::wait_until_empty(&cx.run, saved, Some(session), aside, &cx.plan.policy) => emptied,
     };
     emptied.map(Some).map_err(|error| balancer_fault(&cx.run.reporter, error))
+}
+
+/// Waits for the clients that have taken a named lock on the node since the plan. Once new sessions go elsewhere, a second job could
+/// take the same lock there. False if the run was asked to stop.
+async fn wait_for_named_locks(cx: &mut Context<'_>, node: usize, stop: &Stop) -> Result<bool, Fault> {
+    if !cx.plan.rolls() || cx.accepts(LOCK_RELEASED) {
+        return Ok(true);
+    }
+    let name = cx.nodes.name(node);
+    let what = format!("the clients of {name} to release their named locks");
+    let mut wait = Wait::new(what, cx.plan.policy.drain_timeout, stop.clone());
+    loop {
+        // Where the server does not show such locks, the plan has asked.
+        let holders = named_locks::holders(cx.nodes.observer(node).await?).await?.unwrap_or_default();
+        let is_client = |thread: &u64| !cx.request.aside.iter().any(|(at, ours)| *at == name && ours == thread);
+        let Some(thread) = holders.into_iter().find(is_client) else { return Ok(true) };
+        match wait.pause(PROGRESS_INTERVAL).await {
+            Ok(()) => {}
+            Err(_) if stop.is_asked() => return Ok(false),
+            Err(_) => {
+                let text = format!(
+                    "Node {name} was not drained: thread {thread} holds a lock by GET_LOCK there, and a second client could take \
+                     it on another node. Let that job end first, or add --accept {LOCK_RELEASED}."
+                );
+                return Err(Fault::new(FaultKind::Refused, text));
+            }
+        }
+    }
 }
 
 /// Waits until the balancers would let a node go: one that goes by `read_only` learns of a change at its monitor's next check. The
