@@ -600,7 +600,16 @@ fn backup(subject: &Subject) -> Check {
     let code = "backup";
     let around = subject.around;
     let hours = |seconds: u64| format!("{:.1} hours", seconds as f64 / 3600.0);
+    // Once the first node is in the next series, only a backup leads back.
+    let leaves_series = |(_, node): (&str, &NodeFacts)| {
+        matches!(jump(node.version, subject.target.version), Jump::Series | Jump::TooFar)
+    };
     match &around.backup_age {
+        None if subject.pending().count() == subject.nodes.len() && subject.pending().any(leaves_series) => {
+            let text =
+                "An upgrade to another series has no rollback, and no backup is known: `[upgrade] backup` is not set.";
+            Check::fail(code, text).acceptable()
+        }
         None => Check::warn(code, "Backup age unknown: `[upgrade] backup` is not set."),
         Some(Err(why)) => {
             Check::unseen(code, format!("The age of the last backup could not be read: {why}")).acceptable()

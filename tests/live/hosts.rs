@@ -173,7 +173,7 @@ async fn from_numbered_packages() -> Result<(), Error> {
     let (hosts, clients) = Hosts::up().await?;
     hosts.assert_version("10.5.");
     let [_, new] = hosts.releases();
-    let run = ["--to", &new, "--accept", "unsupported-step"];
+    let run = ["--to", &new, "--accept", "unsupported-step", "--accept=backup"];
     hosts.value(3, "set global innodb_compression_algorithm = lz4");
     assert!(hosts.upgrade(&run).expect_code(3).stderr.contains("provider_lz4.so"));
     hosts.value(3, "set global innodb_compression_algorithm = zlib");
@@ -275,8 +275,8 @@ async fn the_next_series_killed_at_each_step() -> Result<(), Error> {
     ALL.iter().for_each(|host| {
         drop(hosts.on(*host, "cd /etc/apt/sources.list.d; mv next.list.off next.list; apt-get -qq update"))
     });
-    let run = ["run", "--to", "11.8", "--accept", "unsupported-step", "--accept", "lost-commands"];
-    let refusal = hosts.upgrade(&run[1..5]).expect_code(3).stderr;
+    let run = ["run", "--to", "11.8", "--accept=backup", "--accept", "unsupported-step", "--accept", "lost-commands"];
+    let refusal = hosts.upgrade(&run[1..6]).expect_code(3).stderr;
     eprintln!("{refusal}");
     assert!(refusal.contains("--accept lost-commands"));
     hosts.on(3, &format!("echo 'max_tmp_tables = 1' >> {SITE}"));

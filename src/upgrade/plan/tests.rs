@@ -164,6 +164,7 @@ fn each_thing_that_is_wrong_is_named() {
     check(|case| case.around.open_run = Ok(Some("Run 7 is open.".into())), "no-open-run", Failed);
     check(|case| case.around.open_run = Err("no access".into()), "no-open-run", Unseen);
     check(|case| case.around.backup_age = None, "backup", Warned);
+    check(|case| (case.around.backup_age, case.target) = (None, "11.4.8"), "backup", Failed);
     check(|case| case.around.backup_age = Some(Ok(90_000)), "backup", Failed);
     check(|case| case.around.backup_age = Some(Err("no file".into())), "backup", Unseen);
     check(|case| case.around.min_serving = 3, "quorum", Failed);
