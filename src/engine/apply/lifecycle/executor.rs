@@ -177,7 +177,10 @@ impl<'a> Executor<'a> {
                 Action::Desync { node } => turn::desync(&mut cx.nodes, &mut cx.timings, node).await,
                 Action::CatchUp { node } => {
                     match Box::pin(verify::indexes::read_indexes_in_turn(cx, turns, state, node, stop)).await {
-                        Ok(()) => turns.catch_up(&mut cx.nodes, &mut cx.run, &mut cx.timings, node).await,
+                        Ok(()) => match turns.catch_up(&mut cx.nodes, &mut cx.run, &mut cx.timings, node).await {
+                            Answer::Done => Box::pin(new_objects::repair_in_turn(cx, turns, state, node)).await,
+                            answer => answer,
+                        },
                         Err(answer) => answer,
                     }
                 }

@@ -2,17 +2,22 @@
 //!
 //! Each node runs CREATE TABLE .. LIKE and CREATE VIEW .. SELECT * against its own schema, and a rotation by RENAME takes a table
 //! away half-rolled. Such a table must be found before the conversion window closes, or its first row costs a node.
+//!
+//! A node has the old definition only if the table was made before its turn. So it gets the new one in that turn, while it has no
+//! clients, whatever the table's size. What is left after the last turn is repaired in service if it is small.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use sha2::{Digest, Sha256};
 
+use super::turn::{self, Turns};
 use crate::cluster::facts::table_marks::TableIds;
 use crate::cluster::journal::Journal;
 use crate::cluster::{ClusterError, Session, agreement, quote_text};
-use crate::engine::apply::context::Context;
+use crate::engine::apply::context::{Context, answer_for_error};
 use crate::engine::apply::safeguard::send_error::SendError;
 use crate::engine::apply::sender::Sender;
 use crate::ordering::NodeDdl;
@@ -56,18 +61,50 @@ pub(crate) async fn list(cx: &mut Context<'_>) -> Result<(), ClusterError> {
     cx.nodes.in_journal(replace).await
 }
 
+/// After a node has caught up in its turn, and before it gets clients again. What fails here is left to [`compare`].
+pub(crate) async fn repair_in_turn(cx: &mut Context<'_>, turns: &mut Turns, state: &State, node: usize) -> Answer {
+    let has_rolled = |node: usize| state.nodes[node].done == cx.pass.statements().len();
+    let is_due = state.goal == Goal::Forward && node > 0 && has_rolled(0) && has_rolled(node);
+    if cx.pass.method() != Some(Method::Rsu) || !is_due {
+        return Answer::Done;
+    }
+    let found = match differences(cx, false).await {
+        Ok((found, _)) => found,
+        Err(error) => {
+            tracing::info!("Tables that others have made are compared after the roll. {error}");
+            return Answer::Done;
+        }
+    };
+    let mut repairs = Vec::new();
+    for difference in &found {
+        repairs.push((&difference.name, follow_first_node(cx, &difference.object, node..node + 1).await));
+    }
+    repairs.retain(|(_, list)| !list.is_empty());
+    if repairs.is_empty() {
+        return Answer::Done;
+    }
+    // The node's appliers wait for the table, and must not hold up the other nodes.
+    match turn::desync(&mut cx.nodes, &mut cx.timings, node).await {
+        Answer::Done => {}
+        answer => return answer,
+    }
+    for (name, list) in repairs {
+        cx.hint(format!(
+            "Somebody has made {name} during the roll. It gets the new definition on {} too.",
+            cx.nodes.name(node)
+        ));
+        repair(cx, name, &list).await;
+    }
+    turns.catch_up(&mut cx.nodes, &mut cx.run, &mut cx.timings, node).await
+}
+
 /// Once all nodes have finished the roll, or have taken it back. Returns the tables that agree now, and did not before.
 pub(crate) async fn compare(cx: &mut Context<'_>, state: &State) -> Result<BTreeSet<TableName>, Answer> {
     let is_level = state.all_hold(cx.pass.statements().len()) || state.goal != Goal::Forward && state.all_hold(0);
     if cx.pass.method() != Some(Method::Rsu) || !is_level || cx.nodes.mode.must_go_on {
         return Ok(BTreeSet::new());
     }
-    let (differences, differed) = differences_after_repair(cx, state.goal).await.unwrap_or_else(|error| {
-        cx.hint(format!(
-            "Tables that others made during the roll were not compared. `schema verify` does that. {error}"
-        ));
-        Default::default()
-    });
+    let (differences, differed) = differences_after_repair(cx, state.goal).await.map_err(answer_for_error)?;
     if differences.is_empty() {
         return Ok(differed);
     }
@@ -91,46 +128,57 @@ async fn differences_after_repair(
     cx: &mut Context<'_>,
     goal: Goal,
 ) -> Result<(Vec<Difference>, BTreeSet<TableName>), ClusterError> {
-    let (found, differed) = differences(cx).await?;
+    let (found, differed) = differences(cx, true).await?;
     if found.is_empty() || goal != Goal::Forward {
         return Ok((found, differed));
     }
     for Difference { name, object, .. } in &found {
-        if let Err(SendError::NotSent(error) | SendError::Failed(error)) = Box::pin(follow_first_node(cx, object)).await
-        {
-            tracing::info!("{name} could not be given one definition. {error}");
+        let list = follow_first_node(cx, object, 1..cx.nodes.len()).await;
+        if !list.is_empty() && is_small(cx, object).await? {
+            cx.hint(format!("Somebody has made {name} during the roll. It gets the new definition on all nodes."));
+            repair(cx, name, &list).await;
         }
     }
-    differences(cx).await
+    differences(cx, true).await
 }
 
-/// Gives a small table the definition that it has on the first node, which has had the change for the longest time. Anything but an
-/// ALTER TABLE is left to a person.
-async fn follow_first_node(cx: &mut Context<'_>, object: &Object) -> Result<(), SendError> {
+async fn is_small(cx: &mut Context<'_>, object: &Object) -> Result<bool, ClusterError> {
+    let table = TableName::new(&object.database, &object.name).quoted();
+    let beyond_limit = format!("SELECT 1 FROM {table} LIMIT {MAX_REPAIRED_ROWS}, 1");
+    Ok(cx.nodes.writer_observer().await?.query(&beyond_limit).await?.is_empty())
+}
+
+/// The next comparison reports a table that still differs.
+async fn repair(cx: &mut Context<'_>, name: &str, list: &[NodeDdl]) {
+    if let Err(SendError::NotSent(error) | SendError::Failed(error)) =
+        Box::pin(Sender::InRun(cx).on_each_node(list)).await
+    {
+        tracing::info!("{name} could not be given one definition. {error}");
+    }
+}
+
+/// The statements that give a table on `nodes` the definition that it has on the first node, which has had the change for the longest
+/// time. Anything but an ALTER TABLE is left to a person.
+async fn follow_first_node(cx: &Context<'_>, object: &Object, nodes: Range<usize>) -> Vec<NodeDdl> {
     let (table, setup) = (TableName::new(&object.database, &object.name), SessionSetup::in_database(&*object.database));
-    let found = agreement(&cx.nodes.connector, &Scope::of_tables([table.clone()].into())).await;
+    let found = agreement(&cx.nodes.connector, &Scope::of_tables([table].into())).await;
     let definition = |node: usize| {
         let (_, snapshot) = found.snapshots.iter().find(|(name, _)| *name == cx.nodes.all[node].name)?;
         snapshot.objects.get(object)
     };
     let mut list = Vec::new();
-    for node in (1..cx.nodes.len()).filter(|node| definition(*node) != definition(0)) {
+    for node in nodes.filter(|node| definition(*node) != definition(0)) {
         let statements = repair_statements(object, definition(node), definition(0));
         list.extend(statements.iter().map(|sql| NodeDdl::new(node, &setup, sql)));
     }
-    if list.is_empty() || !list.iter().all(|ddl| ddl.sql.starts_with("ALTER TABLE ")) {
-        return Ok(());
-    }
-    let beyond_limit = format!("SELECT 1 FROM {} LIMIT {MAX_REPAIRED_ROWS}, 1", table.quoted());
-    if cx.nodes.writer_observer().await?.query(&beyond_limit).await?.first().is_none() {
-        Sender::InRun(cx).on_each_node(&list).await?;
-        cx.hint(format!("Somebody has made {table} during the roll. It has the new definition on all nodes now."));
-    }
-    Ok(())
+    if list.iter().all(|ddl| ddl.sql.starts_with("ALTER TABLE ")) { list } else { Vec::new() }
 }
 
-/// How the new objects differ now, and which of the new tables have ever differed.
-async fn differences(cx: &mut Context<'_>) -> Result<(Vec<Difference>, BTreeSet<TableName>), ClusterError> {
+/// How the new objects differ now, and which of the new tables have ever differed. `is_last`: no node's turn is left.
+async fn differences(
+    cx: &mut Context<'_>,
+    is_last: bool,
+) -> Result<(Vec<Difference>, BTreeSet<TableName>), ClusterError> {
     let entry = cx.nodes.in_journal(async |journal| journal.last_entry(LIST).await).await?;
     let seq = entry.as_ref().map_or(0, |entry| entry.seq);
     let listing = entry.and_then(|entry| Listing::deserialize(entry.body).ok());
@@ -157,7 +205,7 @@ async fn differences(cx: &mut Context<'_>) -> Result<(Vec<Difference>, BTreeSet<
         let tables = differences.iter().map(|it| &it.object).filter(|it| it.kind == ObjectKind::Table);
         listing.differed.extend(tables.map(|it| TableName::new(&it.database, &it.name)));
         cx.nodes.in_journal(async |journal| journal.append(LIST, seq + 1, &json!(listing)).await).await?;
-    } else if listing.differed.is_empty() {
+    } else if listing.differed.is_empty() && is_last {
         cx.nodes.in_journal(async |journal| journal.delete_list(LIST).await).await?;
     }
     Ok((differences, listing.differed))
