@@ -205,6 +205,11 @@ mod tests {
             assert!(found.contains(why) && found.is_empty() == why.is_empty(), "{why}: {found}");
             assert_eq!(earlier.why_left_alone(&now).is_some(), is_seen_earlier, "{why}");
         }
+        // The run has stopped two connections of n2, and somebody starts the second as `status` advises.
+        let mut first = earlier.clone();
+        let second = Link { connection: "second".into(), ..link("n2", true) };
+        first.note_links(&[link("n2", true), second.clone()], &[]);
+        assert_eq!(first.why_left_alone(&[Link { starts: 2, ..own.clone() }, Link { starts: 2, ..second }]), None);
         // The run itself has stopped the thread of n3 first, and has started it again.
         let other = SqlThread { node: "n3".into(), ..earlier };
         thread.note_links(&[link("n2", true), Link { applies: false, ..link("n3", true) }], &[other]);

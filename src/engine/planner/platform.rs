@@ -9,9 +9,15 @@ use crate::plan::check::{Finding, Verdict};
 
 const CHECK: &str = "platform";
 
-/// The platform's hazards for a roll. Unreachable balancers and nodes are skipped, because other checks report them.
+/// The platform's hazards for a roll. Unreachable nodes are skipped, because other checks report them.
 pub(super) async fn findings(connector: &Connector, settings: &Settings, fleet: &Fleet) -> Vec<Finding> {
-    let hazards = fleet.hazards().await.unwrap_or_default();
+    let hazards = match fleet.hazards().await {
+        Ok(hazards) => hazards,
+        Err(error) => {
+            let saw = format!("It is unknown whether the platform would disrupt a roll. {error}");
+            return vec![Finding::new(CHECK, Verdict::Unseen, saw, error.hints.join(" "))];
+        }
+    };
     let refusal = |Hazard { saw, advice }| Finding::new(CHECK, Verdict::Failed, saw, advice);
     let mut found: Vec<Finding> = hazards.found.into_iter().map(refusal).collect();
     if hazards.needs_maxscale && !settings.balancers.iter().any(|it| matches!(it.kind, BalancerKind::MaxScale(_))) {

@@ -156,7 +156,13 @@ async fn read_only_sharer(fleet: &Fleet, plan: &Plan, nodes: &[NodeObservation])
             && seen_node(nodes, name).is_some_and(|it| it.is_on("read_only"))
     };
     nodes.iter().map(|it| &*it.node).find(rejects_writes)?;
-    let sharers = fleet.co_writers(&writer.node).await.ok()?;
+    let sharers = match fleet.co_writers(&writer.node).await {
+        Ok(sharers) => sharers,
+        Err(error) => {
+            let saw = format!("It is unknown which nodes would get the writes of {}. {error}", writer.node);
+            return Some(Finding::new(DRAIN_CHECK, Verdict::Unseen, saw, error.hints.join(" ")));
+        }
+    };
     let sharer = sharers.into_iter().find(|name| rejects_writes(&name.as_str()))?;
     let saw = format!(
         "Node {sharer} shares a host group with the writer {}, so it would get writes during that node's turn. read_only is ON there.",

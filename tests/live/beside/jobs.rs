@@ -8,11 +8,16 @@ use super::ORDERS;
 use crate::folders::{assert_says, in_shop, value};
 use crate::resume::{Running, quick_config};
 use crate::shadow_table::{loaded, schema_under};
-use crate::support::{Test, all_caught_up, other_server, schema, schema_with, shared};
+use crate::sites::backup::{change_master, end_of_log};
+use crate::support::{Test, all_caught_up, other_server, schema, schema_with, shared, until};
 
 pub fn tests() -> Vec<Test> {
     vec![
         test!(Full, objects_made_during_a_roll_are_compared_before_the_window_closes),
+        test!(Full, a_large_table_made_during_a_roll_follows_it_under_writes),
+        test!(Full, no_drain_begins_beside_a_named_lock_that_was_taken_since_the_plan),
+        test!(Full, uncompared_rows_keep_the_run_open),
+        test!(Long, a_swap_asks_about_a_replica_that_has_come_since_the_plan),
         test!(Full, a_waiting_copy_goes_when_its_table_is_emptied_or_altered),
         test!(Full, a_waiting_copy_outlives_a_rebuild),
         test!(Full, rows_are_compared_only_after_a_client_has_streamed),
@@ -73,6 +78,110 @@ async fn objects_made_during_a_roll_are_compared_before_the_window_closes() -> R
         assert_eq!(node.value(widened).await?.as_deref(), Some("3"));
     }
     assert_eq!(value(&sandbox, "SELECT @@GLOBAL.slave_type_conversions").await?, "");
+    Ok(())
+}
+
+async fn a_large_table_made_during_a_roll_follows_it_under_writes() -> Result<(), Error> {
+    let sandbox = shared().await;
+    loaded(&sandbox, "shop", ORDERS).await;
+    let mut run = held(&sandbox, "rsu", "node");
+    schema(&sandbox, &["resume", "--yes"]);
+    assert!(run.until("paused", 1));
+    // The first node has had its turn, so the job may stay there.
+    let mut job = sandbox.nodes()[0].connect().await?;
+    job.query_drop("USE shop; CREATE TABLE next LIKE orders; INSERT INTO next SELECT seq, 0, 'x' FROM seq_1_to_30000")
+        .await
+        .unwrap();
+    let widened =
+        "SELECT data_type FROM information_schema.columns WHERE table_name = 'next' AND column_name = 'total'";
+    all_caught_up(&sandbox).await;
+    assert_eq!(sandbox.nodes()[2].value(widened).await?.as_deref(), Some("int"));
+    let writes = "BEGIN NOT ATOMIC WHILE NOT EXISTS (SELECT 1 FROM next WHERE id = 0) DO \
+                  SET @writes = @writes + 1; UPDATE next SET total = total + 1 WHERE id = @writes; DO SLEEP(0.01); END WHILE; END";
+    let mut client = crate::deadline::command("/usr/bin/mariadb");
+    client.arg(format!("--defaults-file={}", sandbox.nodes()[0].client_home().join("my.cnf").display()));
+    let client =
+        client.args(["-N", "--delimiter=//", "shop", "-e", &format!("SET @writes = 0// {writes}// SELECT @writes")]);
+    let client = client.stdout(std::process::Stdio::piped()).spawn().unwrap();
+    let (code, said) = finish(&sandbox, run);
+    job.query_drop("INSERT INTO next VALUES (0, 0, 'end')").await.unwrap();
+    let writes: u32 = String::from_utf8(client.wait_with_output().unwrap().stdout).unwrap().trim().parse().unwrap();
+    assert!(writes > 0);
+    assert_eq!(code, 0, "{said}");
+    all_caught_up(&sandbox).await;
+    for node in sandbox.nodes() {
+        assert_eq!(node.value(widened).await?.as_deref(), Some("bigint"));
+        assert_eq!(node.value("SELECT SUM(total) FROM shop.next").await?, Some(writes.to_string()));
+    }
+    Ok(())
+}
+
+async fn no_drain_begins_beside_a_named_lock_that_was_taken_since_the_plan() -> Result<(), Error> {
+    let sandbox = shared().await;
+    let node = &sandbox.nodes()[0];
+    loaded(&sandbox, "shop", ORDERS).await;
+    node.execute("INSTALL SONAME 'metadata_lock_info'").await?;
+    let config = quick_config(&sandbox);
+    std::fs::write(&config, std::fs::read_to_string(&config).unwrap().replace("10s", "1s")).unwrap();
+    let roll = ["apply", "--yes", "-D", "shop", "--method", "rsu", "-e", "ALTER TABLE orders ADD KEY (note)"];
+    let mut run = Running::start(config.path(), &[&roll[..], &["--hold-before", "node"]].concat());
+    assert!(run.until("paused", 1));
+    let mut job = node.connect().await?;
+    job.query_drop("DO GET_LOCK('nightly', 0)").await.unwrap();
+    let (code, said) = finish(&sandbox, run);
+    assert!(code != 0 && said.contains("n1 was not drained") && said.contains("GET_LOCK"), "{code}: {said}");
+    // A lock that the plan sees rules the roll out.
+    assert_says(&schema_with(config.path(), &roll).expect_code(3), &["holds a lock by GET_LOCK"]);
+    job.disconnect().await.unwrap();
+    node.execute("UNINSTALL SONAME 'metadata_lock_info'").await
+}
+
+async fn uncompared_rows_keep_the_run_open() -> Result<(), Error> {
+    let sandbox = shared().await;
+    loaded(&sandbox, "shop", ORDERS).await;
+    let config = quick_config(&sandbox);
+    let mut run = Running::in_step(config.path(), &["apply", "--yes", "-D", "shop", "--method", "rsu", "-e", WIDEN]);
+    assert!(run.until("admitted", 3));
+    let mut lock = sandbox.nodes()[0].connect().await?;
+    assert!(run.until("comparing_rows", 1));
+    lock.query_drop("SET wsrep_on = OFF; LOCK TABLES shop.orders WRITE").await.unwrap();
+    run.signal(Signal::SIGINT);
+    run.let_go();
+    let (code, said) = run.end_with_reason();
+    lock.disconnect().await.unwrap();
+    assert!(code == 6 && said.contains("Not all rows were compared"), "{said}");
+    assert_says(
+        &schema(&sandbox, &["resume", "--yes", "--format", "ndjson"]).expect_code(0),
+        &[r#""rows_compared":["shop.orders"]"#],
+    );
+    Ok(())
+}
+
+async fn a_swap_asks_about_a_replica_that_has_come_since_the_plan() -> Result<(), Error> {
+    let sandbox = shared().await;
+    loaded(&sandbox, "shop", ORDERS).await;
+    let config = quick_config(&sandbox);
+    let toml = std::fs::read_to_string(config.path()).unwrap();
+    std::fs::write(config.path(), toml.replace(", 'replication-stops'", "")).unwrap();
+    let arguments = ["apply", "--yes", "-D", "shop", "--method", "shadow-table", "--hold-before", "swap", "-e", WIDEN];
+    let mut run = Running::start(config.path(), &arguments);
+    assert!(run.until("paused", 1));
+    // It has accounts of its own, so the run cannot log in there.
+    let (shapes, extra_my_cnf) = (vec![Shape::NoBalancer], "server_id = 77\n".to_owned());
+    let options = Options { nodes: 1, shapes, extra_my_cnf, server_dir: other_server(), ..Options::default() };
+    let (replica, node) = (Scoped::up("late-replica", &options).await?, &sandbox.nodes()[0]);
+    let (file, offset) = end_of_log(node).await;
+    let follow = change_master(&sandbox, node, &format!("MASTER_LOG_FILE = '{file}', MASTER_LOG_POS = {offset}"));
+    replica.nodes()[0].execute(&format!("{follow} IO_THREAD")).await?;
+    let readers = "SELECT COUNT(*) FROM information_schema.processlist WHERE command LIKE 'Binlog Dump%'";
+    until("it reads", async || node.value(readers).await.unwrap().as_deref() == Some("1")).await;
+    let (code, said) = finish(&sandbox, run);
+    assert!(code == 6 && said.contains("would lack rows"), "{said}");
+    let mut run = Running::start(config.path(), &["resume", "--yes", "--accept", "replication-stops"]);
+    while run.until("paused", 1) {
+        schema(&sandbox, &["resume", "--yes"]);
+    }
+    assert_eq!(run.end(), 0);
     Ok(())
 }
 

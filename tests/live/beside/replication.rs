@@ -25,6 +25,7 @@ pub fn tests() -> Vec<Test> {
         test!(Long, outlives_a_dozen_drawn_changes),
         test!(Search, outlives_a_hundred_drawn_changes).within(Duration::from_secs(900)),
         test!(Full, keeps_its_relay_log_and_outlives_a_stop_that_still_waits),
+        test!(Long, a_stop_may_take_longer_than_a_query).within(Duration::from_secs(400)),
         test!(Full, stays_stopped_after_a_failover),
         test!(Full, is_started_again_after_a_kill_and_never_ends_silently),
     ]
@@ -249,7 +250,9 @@ async fn keeps_its_relay_log_and_outlives_a_stop_that_still_waits() -> Result<()
     replica.execute("STOP SLAVE; CHANGE MASTER TO MASTER_DELAY = 3600; START SLAVE").await?;
     until("the relay log has a backlog", async || shows("state", "%MASTER_DELAY%").await).await;
     replica.execute("STOP SLAVE IO_THREAD").await?;
-    assert_says(&schema(cluster, &create).expect_code(3), &["relay log"]);
+    let refused = schema(cluster, &create).expect_code(3);
+    assert_says(&refused, &["relay log"]);
+    assert!(!(refused.stdout + &refused.stderr).contains("STOP SLAVE"), "that advice would drop the relay log");
 
     // The I/O thread is stopped while a killed run has the SQL thread stopped.
     replica.execute("START SLAVE IO_THREAD").await?;
@@ -286,4 +289,30 @@ async fn keeps_its_relay_log_and_outlives_a_stop_that_still_waits() -> Result<()
     crate::support::Ran::from(aborted.unwrap()).expect_code(0);
     assert!(site.runs().await);
     site.ends_equal().await
+}
+
+async fn a_stop_may_take_longer_than_a_query() -> Result<(), Error> {
+    let site = Replicating::up(false).await;
+    let (origin, replica) = (&site.source.nodes()[0], site.replica());
+    site.stop.store(true, Ordering::Relaxed);
+    // Only the replica sleeps, and for longer than the 60 s that a query gets.
+    let slow = format!(
+        "CREATE TABLE slow (id INT PRIMARY KEY, v INT); INSERT INTO slow VALUES (1, 0); SET binlog_format = STATEMENT; \
+         UPDATE slow SET v = IF(@@port = {}, SLEEP(80), 0) + 1",
+        replica.port()
+    );
+    origin.execute_in("shop", &slow).await?;
+    let sleeps = "SELECT COUNT(*) FROM information_schema.processlist WHERE state = 'User sleep'";
+    until("the thread sleeps", async || replica.value(sleeps).await.unwrap().as_deref() == Some("1")).await;
+    let mut apply = program();
+    apply.arg("--config").arg(site.cluster.schema_toml()).args([
+        "apply",
+        "--yes",
+        "-e",
+        "ALTER TABLE shop.orders ADD a INT",
+    ]);
+    let ran = crate::support::Ran::from(tokio::process::Command::from(apply).output().await.unwrap());
+    assert_says(&ran.expect_code(0), &["to finish its transaction"]);
+    assert!(site.runs().await);
+    Ok(())
 }

@@ -59,6 +59,8 @@ pub(crate) struct Nodes {
     /// A sentence on each that stays stopped, because somebody has changed replication meanwhile.
     threads_left_alone: Vec<String>,
     threads_at_start: Option<replication::ThreadCounts>,
+    /// The nodes on which that count has failed.
+    uncounted: std::collections::BTreeSet<String>,
     /// Only a run with triggers has one.
     streaming_watch: Option<StreamingWatch>,
     /// The codes of the risks that the user has accepted.
@@ -113,6 +115,7 @@ impl Nodes {
             stopped_threads: Vec::new(),
             threads_left_alone: Vec::new(),
             threads_at_start: None,
+            uncounted: Default::default(),
             streaming_watch: None,
             accepted: Vec::new(),
             patience,

@@ -33,12 +33,19 @@ impl Nodes {
     /// Notes the threads that must run at the end, and takes over those that a killed process has left stopped.
     pub(crate) async fn begin_replication_watch(&mut self) {
         if let Err(error) = self.adopt_stopped_threads().await {
-            tracing::info!("It is unknown whether an earlier run has left replication stopped. {error}");
+            tracing::warn!("It is unknown whether an earlier run has left replication stopped. {error}");
         }
         if self.threads_at_start.is_none() {
             let counts = self.on_all(async |_, observer| sql_threads::count(observer).await).await;
-            let running = self.names().into_iter().zip(counts).map(|(name, count)| (name, count.unwrap_or(0)));
-            self.threads_at_start = Some(running.filter(|(_, count)| *count > 0).collect());
+            let mut running = ThreadCounts::new();
+            for (name, count) in self.names().into_iter().zip(counts) {
+                match count {
+                    Ok(0) => {}
+                    Ok(count) => drop(running.insert(name, count)),
+                    Err(_) => drop(self.uncounted.insert(name)),
+                }
+            }
+            self.threads_at_start = Some(running);
         }
     }
 
@@ -58,10 +65,10 @@ impl Nodes {
             false => Ok(Vec::new()),
         };
         for (node, threads) in self.on_all(look).await.into_iter().enumerate() {
-            // The count at the start may have failed on this node.
+            // No DDL has reached a thread before this look, so it can stand in for a count that has failed at the start.
             if let (name, Ok(found @ [_, ..])) = (self.name(node), threads.as_deref())
                 && let Some(counts) = &mut self.threads_at_start
-                && counts.is_empty()
+                && (self.uncounted.remove(&name) || counts.is_empty())
             {
                 counts.insert(name, found.len() as u64);
             }
@@ -92,7 +99,7 @@ impl Nodes {
             let stopped = async {
                 self.journal_stopped_threads().await?;
                 let what = format!("the SQL thread of {} to finish its transaction", thread.node);
-                let (mut wait, sql) = (self.wait_for(what, STOP_LIMIT).announced(), thread.stop_sql());
+                let (mut wait, sql) = (self.wait_for(what, STOP_LIMIT), thread.stop_sql());
                 let mut stop = pin!(self.observer(node).await?.execute(&sql, None));
                 loop {
                     tokio::select! {
@@ -124,9 +131,12 @@ impl Nodes {
         // All threads are judged by one look, because the run's own starts would count as somebody else's.
         let seen = self.links_of_all().await;
         let now: Vec<Link> = seen.iter().flatten().flatten().cloned().collect();
+        // A node that is up and cannot be read may have taken over.
+        let unread = seen.iter().find_map(|links| links.as_ref().err().filter(|error| !error.is_connect_failure()));
         for (node, thread) in due {
             let settled = match (&seen[node], thread.why_left_alone(&now)) {
                 (Err(error), _) => Err(error.to_string()),
+                (_, None) if let Some(error) = unread => Err(error.to_string()),
                 (_, Some(_)) if thread.runs(&now) => Ok(()),
                 (_, Some(why)) => {
                     self.threads_left_alone.push(thread.describe_left_alone(&why));

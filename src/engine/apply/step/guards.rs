@@ -110,12 +110,14 @@ async fn on_nodes(nodes: &mut Nodes, asked: Range<usize>) -> Result<Vec<(usize, 
     Ok(all)
 }
 
-/// Describes a guard trigger of the pass that is still on some node; `None` if none is found.
+/// Describes a guard trigger of the pass that is still on some node, or a node that could not be read.
 pub(crate) async fn guards_left(nodes: &mut Nodes, pass: CurrentPass<'_>) -> Option<String> {
     let guards = guards_of(pass);
     for node in (0..nodes.len()).filter(|_| !guards.is_empty()) {
-        let Ok(observer) = nodes.observer(node).await else { continue };
-        let there = guard_triggers(observer).await.unwrap_or_default();
+        let there = match async { guard_triggers(nodes.observer(node).await?).await }.await {
+            Ok(there) => there,
+            Err(error) => return Some(error.to_string()),
+        };
         if let Some(left) =
             guards.iter().flat_map(|(_, one)| one.triggers.iter().chain(&one.local)).find(|one| is_among(&there, one))
         {

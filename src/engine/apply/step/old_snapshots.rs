@@ -12,6 +12,7 @@ use crate::engine::apply::nodes::Nodes;
 use crate::engine::runtime::replicas::{Replica, find_audience, log_positions};
 use crate::engine::runtime::signals::Stop;
 use crate::engine::runtime::wait::Wait;
+use crate::plan::site_answers::SiteQuestion;
 use crate::run::{Fault, FaultKind};
 
 /// A shorter wait is that for the application's ordinary transactions.
@@ -45,8 +46,22 @@ pub(crate) async fn before_swap(cx: &mut Context<'_>) -> Result<(), Fault> {
         Some(noted) => noted,
         None => on_nodes(&cx.nodes).await.map_err(unseen)?,
     };
-    let reached = find_audience(&cx.nodes.connector, cx.pacer.named_replicas()).await.reached;
-    let mut replicas = Vec::from_iter(reached.into_iter().filter(|it| !it.stays_behind()).map(|it| (it, None)));
+    let (audience, question) =
+        (find_audience(&cx.nodes.connector, cx.pacer.named_replicas()).await, SiteQuestion::Replicas);
+    // The plan has asked only about the replicas that were so at its time.
+    if !question.is_answered(cx.plan)
+        && !cx.accepts(question.code())
+        && let Some(why) = audience.describe_unawaited()
+    {
+        cx.copy.old_snapshots = Some(snapshots);
+        audience.close().await;
+        return Err(refused(format!(
+            "{why} After the swap, a dump that began there during the copy would lack rows. If there is none, add --accept {}.",
+            question.code()
+        )));
+    }
+    let mut replicas =
+        Vec::from_iter(audience.reached.into_iter().filter(|it| !it.stays_behind()).map(|it| (it, None)));
     let left = wait(cx, &mut snapshots, &mut replicas, SWAP_WAITS_MESSAGE).await;
     cx.copy.old_snapshots = Some(snapshots);
     for (replica, _) in replicas {

@@ -180,7 +180,7 @@ async fn is_at_risk(nodes: &mut Nodes, plan: &Plan, table: &TableName) -> Result
     Ok(!nodes.writer_observer().await?.query_with(COMPUTED_VALUES_QUERY, names).await?.is_empty())
 }
 
-/// Checks the indexes added in RSU. A corrupt one makes the outcome `Unknown`; an unchecked one is noted in `ending.text`.
+/// Checks the indexes added in RSU. A corrupt one makes the outcome `Unknown`; an unchecked one keeps the run open.
 pub(crate) async fn before_done(cx: &mut Context<'_>, ending: &mut Ending, signals: &mut Signals) {
     let mut tables = BTreeMap::new();
     for (table, new) in rolled_indexes(cx.plan) {
@@ -214,7 +214,6 @@ pub(crate) async fn before_done(cx: &mut Context<'_>, ending: &mut Ending, signa
             "Every node holds the new schema. {text} First end this run with `schema abort`, which keeps the schema."
         );
     } else if !check.not_checked.is_empty() {
-        let earlier = &ending.text;
-        ending.text = format!("{earlier} {text} `schema verify --rows --indexes` reads them.").trim_start().to_owned();
+        super::end_unchecked(cx, ending, &format!("{text} `schema verify --rows --indexes` reads them."));
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, timeout};
 
-use super::indexes;
+use super::{end_unchecked, indexes};
 use crate::cluster::facts::table_marks::TableIds;
 use crate::cluster::{Node, Session, Speed, compare_rows};
 use crate::ddl::ast::Kind;
@@ -85,7 +85,8 @@ pub(crate) async fn compare_repaired_tables(cx: &mut Context<'_>, tables: &BTree
     let comparison = compare(cx, &nodes, tables.iter().collect(), None).await;
     let found = match comparison.verdict() {
         RowVerdict::Equal => return Ok(()),
-        RowVerdict::Unknown => "Its rows could not be compared: run `schema verify --rows`.".to_owned(),
+        RowVerdict::Unknown if cx.accepts(ROWS_UNCHECKED) => return Ok(()),
+        RowVerdict::Unknown => describe_uncompared(&comparison),
         RowVerdict::Different => differences(&comparison),
     };
     let text = format!("A table that somebody made during the roll took rows while it differed. {found}");
@@ -115,7 +116,7 @@ async fn exposed_to_streaming(cx: &mut Context<'_>) -> BTreeSet<TableName> {
     exposed
 }
 
-/// `None` unless the nodes are seen to hold different rows in these tables.
+/// `None` if the nodes are seen to hold the same rows in these tables.
 async fn describe_differing_rows(
     cx: &mut Context<'_>,
     tables: &BTreeSet<TableName>,
@@ -124,7 +125,11 @@ async fn describe_differing_rows(
     tables.first()?;
     let nodes = cx.nodes.all.clone();
     let comparison = compare(cx, &nodes, tables.iter().collect(), Some(signals)).await;
-    (comparison.verdict() == RowVerdict::Different).then(|| differences(&comparison))
+    match comparison.verdict() {
+        RowVerdict::Equal => None,
+        RowVerdict::Unknown => Some(describe_uncompared(&comparison)),
+        RowVerdict::Different => Some(differences(&comparison)),
+    }
 }
 
 async fn before_done(cx: &mut Context<'_>, ending: &mut Ending, signals: &mut Signals) -> Vec<String> {
@@ -138,9 +143,8 @@ async fn before_done(cx: &mut Context<'_>, ending: &mut Ending, signals: &mut Si
     let comparison = compare(cx, &nodes, tables, Some(signals)).await;
     match comparison.verdict() {
         RowVerdict::Equal => return comparison.tables.iter().map(|table| table.table.to_string()).collect(),
-        // The schema change is complete and verified, so the outcome stays. Only the text mentions the uncompared rows.
         RowVerdict::Unknown => {
-            ending.text = format!("Not all rows were compared. {}", describe_uncompared(&comparison))
+            end_unchecked(cx, ending, &format!("Not all rows were compared. {}", describe_uncompared(&comparison)));
         }
         RowVerdict::Different => {
             ending.outcome = Outcome::Unknown;

@@ -58,13 +58,13 @@ impl Clients {
         let sessions = async |session: &mut Session| -> Result<Vec<(u64, String)>, ClusterError> {
             session.query(SESSIONS).await?.iter().map(|row| Ok((row.get(0)?, row.get(1)?))).collect()
         };
-        // A node that does not answer has no clients either.
+        // A node that takes no connection has no clients either. After any other error, it may have some.
         for (node, seen) in probe.connector.nodes().iter().zip(probe.connector.observe_all(sessions).await) {
             let is_client = |(thread, database): (u64, String)| {
                 tables.iter().any(|table| table.database == database)
                     && !self.aside.contains(&(node.name.clone(), thread))
             };
-            if seen.into_iter().flatten().any(is_client) {
+            if seen.map_or_else(|error| !error.is_connect_failure(), |seen| seen.into_iter().any(is_client)) {
                 return Ok(true);
             }
         }

@@ -175,7 +175,7 @@ impl Audience {
                 others.join(" or ")
             ),
         };
-        Some(Finding::new(CHECK, Verdict::Warned, saw, advice))
+        Some(unless_answered(plan, saw, &advice))
     }
 
     /// A sentence on the readers that are no servers.

@@ -91,16 +91,26 @@ pub(crate) struct Audience {
 }
 
 impl Audience {
-    async fn close(self) {
+    /// A sentence on a replica for whose snapshots a swap cannot wait.
+    pub(crate) fn describe_unawaited(&self) -> Option<String> {
+        let behind = self.reached.iter().find(|replica| replica.stays_behind());
+        let behind = behind.map(|replica| format!("The replica {} is stopped or delayed.", replica.server.name));
+        self.unseen.first().cloned().or(behind)
+    }
+
+    pub(crate) async fn close(self) {
         for replica in self.reached {
             replica.session.close().await;
         }
     }
 }
 
-/// Whether anything reads a node's binary log now.
+/// Whether anything may read a node's binary log now.
 pub(crate) async fn has_readers(connector: &Connector) -> bool {
-    connector.observe_all(readers).await.iter().any(|readers| matches!(readers, Ok(Some(_))))
+    connector.observe_all(readers).await.iter().any(|readers| match readers {
+        Ok(readers) => readers.is_some(),
+        Err(error) => !error.is_connect_failure(),
+    })
 }
 
 /// Where the binary log stands on each node that has readers.
@@ -121,8 +131,16 @@ pub(crate) async fn find_audience(connector: &Connector, named: &[String]) -> Au
         }
     }
     for (node, readers) in connector.nodes().iter().zip(connector.observe_all(readers).await) {
-        // The preflight names a node that does not answer.
-        let Ok(Some(Readers { accounts, registered, position })) = readers else { continue };
+        let Readers { accounts, registered, position } = match readers {
+            Ok(Some(readers)) => readers,
+            Ok(None) => continue,
+            // The preflight names a node that does not answer.
+            Err(error) if error.is_connect_failure() => continue,
+            Err(error) => {
+                unseen.push(format!("It is unknown whether node {} has a replica. {error}", node.name));
+                continue;
+            }
+        };
         let (count, accounts) = (accounts.len(), accounts.join(", "));
         let registered = registered.unwrap_or_else(|error| {
             if named.is_empty() {
