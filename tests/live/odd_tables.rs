@@ -10,6 +10,7 @@ pub fn tests() -> Vec<Test> {
     vec![
         test!(Full, a_sessions_stopwords_reach_every_node_by_each_method),
         test!(Full, a_copy_keeps_the_tables_stopwords),
+        test!(Full, a_copy_does_not_take_the_servers_stopwords),
         test!(Full, a_copy_stays_in_the_tables_data_directory),
         test!(Full, a_reference_system_is_pulled_declared_and_reverted),
         test!(Full, partitions_that_the_server_adds_are_no_difference),
@@ -100,11 +101,30 @@ async fn a_copy_keeps_the_tables_stopwords() -> Result<(), Error> {
     in_shop(&sandbox, &[&["apply", "--yes", "--method", "shadow-table"][..], &change].concat()).expect_code(0);
     assert_eq!(found(&sandbox, "who").await?, ["50"; 3]);
     assert_eq!(found(&sandbox, "live").await?, ["0"; 3]);
-    // Without its stopword table, the table is still copied.
+    // Without its stopword table, the table is still copied. So it is while the global names a table that is gone.
+    let stale = "CREATE TABLE gone LIKE song; SET GLOBAL innodb_ft_aux_table = 'shop/gone'; DROP TABLE gone";
+    sandbox.nodes()[0].execute_in("shop", stale).await?;
     in_shop(&sandbox, &["apply", "--yes", "--accept=data-loss", "-e", "DROP TABLE words"]).expect_code(0);
     in_shop(&sandbox, &["apply", "--yes", "--method", "shadow-table", "-e", "ALTER TABLE song ADD KEY (code, id)"])
         .expect_code(0);
     assert_eq!(value(&sandbox, "select @@global.innodb_ft_aux_table is null").await?, "1");
+    Ok(())
+}
+
+async fn a_copy_does_not_take_the_servers_stopwords() -> Result<(), Error> {
+    let sandbox = shared().await;
+    shop(&sandbox, &format!("{SONGS}; ALTER TABLE song ADD FULLTEXT (title)")).await?;
+    let set_on_all = async |value: &str| {
+        for node in sandbox.nodes() {
+            node.execute(&format!("SET GLOBAL innodb_ft_server_stopword_table = {value}")).await.unwrap();
+        }
+    };
+    set_on_all("'shop/words'").await;
+    let copy =
+        in_shop(&sandbox, &["apply", "--yes", "--method", "shadow-table", "-e", "ALTER TABLE song ADD KEY (code)"]);
+    set_on_all("NULL").await;
+    assert_says(&copy.expect_code(5), &["has the built-in stopwords"]);
+    assert_eq!(found(&sandbox, "live").await?, ["50"; 3]);
     Ok(())
 }
 
@@ -123,6 +143,19 @@ async fn a_reference_system_is_pulled_declared_and_reverted() -> Result<(), Erro
     in_shop(&sandbox, &["diff", folder.path()]).expect_code(1);
     schema(&sandbox, &["revert", "--yes"]).expect_code(0);
     assert_eq!(value(&sandbox, SRID).await?, "4326");
+
+    // The server shows any larger number as 32767.
+    shop(&sandbox, "CREATE TABLE store (id INT PRIMARY KEY, place POINT REF_SYSTEM_ID=900913 NOT NULL)").await?;
+    let (empty, why) = (Folder::of(&[]), "32767 or more");
+    assert_says(&in_shop(&sandbox, &["pull", empty.path()]).expect_code(4), &[why]);
+    shop(&sandbox, "CREATE TABLE store (id INT PRIMARY KEY, place POINT NOT NULL)").await?;
+    let wanted = Folder::of(&[(
+        "all.sql",
+        "CREATE TABLE store (id INT PRIMARY KEY, place POINT REF_SYSTEM_ID=102100 NOT NULL)",
+    )]);
+    let diff = in_shop(&sandbox, &["diff", wanted.path()]);
+    assert_says(&diff, &[why]);
+    assert!(!diff.stdout.contains("REF_SYSTEM_ID=32767"), "{}", diff.stdout);
     Ok(())
 }
 

@@ -1,11 +1,13 @@
 //! Wanted schemas: `pull`, `diff` and `--to`.
 
 use galera_schema::sandbox::{Error, Sandbox};
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 
 use crate::folders::{Folder, assert_says, in_shop, value};
 use crate::referee::snapshot::Snapshot;
 use crate::sites::backup::run;
-use crate::support::{BINARY, Ran, Test, database, program, schema, shared};
+use crate::support::{BINARY, Ran, Test, database, program, schema, shared, until};
 
 pub fn tests() -> Vec<Test> {
     vec![
@@ -17,6 +19,7 @@ pub fn tests() -> Vec<Test> {
         test!(Quick, what_is_ignored_stays),
         test!(Quick, each_tenant_gets_its_own_migration),
         test!(Quick, without_a_cluster_or_the_right_to_write),
+        test!(Full, a_signal_takes_the_throwaway_server_down),
         test!(Full, the_recipe_for_pull_requests_runs),
     ]
 }
@@ -239,6 +242,30 @@ async fn without_a_cluster_or_the_right_to_write() -> Result<(), Error> {
         (expected, expected),
         "{offline:?}"
     );
+    Ok(())
+}
+
+async fn a_signal_takes_the_throwaway_server_down() -> Result<(), Error> {
+    let temporary = tempfile::tempdir().unwrap();
+    std::fs::set_permissions(&temporary, std::os::unix::fs::PermissionsExt::from_mode(0o755)).unwrap();
+    // The server is still at work when the signal comes.
+    let tables = String::from_iter((0..2000).map(|number| format!("CREATE TABLE t{number} (id INT PRIMARY KEY);\n")));
+    let (old, new) =
+        (Folder::of(&[("all.sql", &tables)]), Folder::of(&[("all.sql", &tables.replace("INT", "BIGINT"))]));
+    let mut diff = program().env("TMPDIR", temporary.path()).args(["diff", old.path(), new.path()]).spawn().unwrap();
+    let has_server = || {
+        let mut commands = std::fs::read_dir("/proc")
+            .unwrap()
+            .flatten()
+            .flat_map(|it| std::fs::read_to_string(it.path().join("cmdline")));
+        commands.any(|line| line.contains("mariadbd") && line.contains(temporary.path().to_str().unwrap()))
+    };
+    until("the server runs", async || has_server()).await;
+    kill(Pid::from_raw(diff.id().cast_signed()), Signal::SIGTERM).unwrap();
+    // The command may notice that its server is gone before the signal's handler ends the process.
+    let ended = diff.wait().unwrap();
+    assert!(matches!(ended.code(), Some(3..)), "{ended}");
+    assert!(!has_server());
     Ok(())
 }
 

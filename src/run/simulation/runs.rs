@@ -209,6 +209,19 @@ fn a_node_away_by_someone_else_is_a_refusal() {
 }
 
 #[test]
+fn a_process_that_has_lost_the_lease_does_not_say_what_is_left() {
+    let plan = plan(&[(Method::Rsu, 1, false)], true);
+    let mut state = State::fresh(&plan);
+    (state.touched, state.nodes[0].done) = (true, 1);
+    let mut machine = Machine::new(plan, state);
+    machine.step(Input::Start);
+    let effects = machine.step(Input::LeaseLost("taken".into()));
+    let [Effect::End(ending)] = &effects[..] else { panic!("{effects:?}") };
+    assert_eq!((ending.outcome, ending.way_on), (Outcome::Resumable, crate::run::WayOn::Look));
+    assert!(ending.statements.is_empty() && ending.left.concat().contains("cannot know"), "{ending:?}");
+}
+
+#[test]
 fn a_lost_lease_stops_everything_at_once() {
     let plan = plan(&[(Method::Rsu, 1, false)], true);
     let mut machine = Machine::new(plan.clone(), State::fresh(&plan));

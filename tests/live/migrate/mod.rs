@@ -47,6 +47,7 @@ pub fn tests() -> Vec<Test> {
         test!(Full, a_fence_is_dropped_on_the_nodes_that_answer),
         test!(Quick, refusals_are_errors_that_a_server_could_give),
         test!(Quick, a_command_that_was_killed_goes_on),
+        test!(Long, a_tool_that_has_lost_its_node_is_started_again),
         test!(Quick, what_somebody_has_cleaned_up_runs_again),
         test!(Long, two_at_once_wait_for_each_other),
         test!(Long, killed_again_and_again_a_history_ends_once),
@@ -284,6 +285,32 @@ async fn a_command_that_was_killed_goes_on() -> Result<(), Error> {
     let again = client(&sandbox, "killed", "alter table t add b int");
     let again: Ran = migrate(&sandbox, &[], &again).output().unwrap().into();
     assert!(again.stderr.contains("ERROR 1060"), "{}", again.stderr);
+    Ok(())
+}
+
+async fn a_tool_that_has_lost_its_node_is_started_again() -> Result<(), Error> {
+    let sandbox = shared().await;
+    let node = &sandbox.nodes()[0];
+    database(&sandbox, "lost").await;
+    node.execute_in(
+        "lost",
+        "create table t (id int primary key, src int); insert into t select seq, seq from seq_1_to_3000",
+    )
+    .await?;
+    let history = "alter table t add dst bigint; update t set dst = src * 2; alter table t drop src";
+    let mut first = migrate(&sandbox, &["--yes", "--accept", "data-loss"], &script(&sandbox, "lost", history));
+    let mut first = first.stderr(Stdio::piped()).spawn().unwrap();
+    let (mut lines, mut said) = (BufReader::new(first.stderr.take().unwrap()).lines(), String::new());
+    while !said.contains("ROWS  ") {
+        said += &lines.next().unwrap_or_else(|| panic!("{said}")).unwrap();
+    }
+    node.execute("KILL USER app").await?;
+    said.extend(lines.map(|line| format!("\n{}", line.unwrap())));
+    assert!(!first.wait().unwrap().success() && said.contains("Next: schema"), "{said}");
+    // Only the fill has written the new column, so the second start has nothing to ask.
+    node.execute("update lost.t set src = 7 where id = 1").await?;
+    follow_next(&said).expect_code(0);
+    assert_eq!(node.value("select dst from lost.t where id = 1").await?.as_deref(), Some("14"));
     Ok(())
 }
 

@@ -190,7 +190,15 @@ async fn rows_of_foreign_keys_count() -> Result<(), Error> {
     sandbox.nodes()[0].execute_in("stall_cascade", sql).await?;
     crate::support::all_caught_up(&sandbox).await;
     let deploy = start(&sandbox, "stall_cascade");
-    deploy.session(&["DELETE FROM t WHERE id = 1"]).await;
+    // Beside so fast a reader, InnoDB never renews `innodb_trx`.
+    let mut monitor = sandbox.nodes()[0].connect().await?;
+    let reads = async {
+        while monitor.query_drop("SELECT COUNT(*), SLEEP(0.01) FROM information_schema.innodb_trx").await.is_ok() {}
+    };
+    tokio::select! {
+        () = reads => panic!("the monitor has failed"),
+        _ = deploy.session(&["DELETE FROM t WHERE id = 1"]) => {}
+    }
     assert_says(&deploy.exit(0).expect_code(0), &["20,001 rows of stall_cascade.t and of what", ANNOUNCED]);
     Ok(())
 }
