@@ -267,6 +267,8 @@ reason_codes! {
         ServerCrash "server-crash",
         ForeignDdl "foreign-ddl",
         ForeignTimeZone "foreign-time-zone",
+        UnseenReader "unseen-reader",
+        UnseenMaintenance "unseen-maintenance",
         FrozenTool "frozen-tool",
         JournalUnwritable "journal-unwritable",
     }
