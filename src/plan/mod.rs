@@ -83,6 +83,7 @@ pub(crate) use method::decide::WRITE_STALL;
 pub use method::decide::{Decision, Question, Rolling, decide};
 pub use method::passes::passes;
 pub(crate) use method::rejected_writes::{WRITES_REJECTED, is_rejected_write, rejecting_table};
+pub(crate) use method::temporary_names::STREAMING_GATE;
 pub(crate) use method::temporary_names::{
     GUARD_PREFIX, OLD_TABLE_PREFIX, OWN_SESSION_VARIABLE, SHADOW_TABLE_PREFIX, SWAP_BACK_TABLE_PREFIX, TriggerKind,
 };

@@ -59,13 +59,19 @@ pub(crate) async fn read_log(observer: &mut Session) -> Result<Log, ClusterError
             let Some(row) = rows.first() else { return Ok(Log::default()) };
             Ok(Log { has_fragments: row.get(0)?, age: row.get::<Option<u64>>(1)?.map(Duration::from_secs) })
         }
-        Err(error) if error.is_denied() => {
-            let is_default = observer.query("SELECT 0 /*M!100402 OR @@GLOBAL.wsrep_trx_fragment_size */").await?;
-            Ok(Log { has_fragments: is_default.scalar()? == Some(true), age: None })
-        }
+        Err(error) if error.is_denied() => Ok(Log { has_fragments: is_default_on(observer).await?, age: None }),
         Err(error) if error.code() == Some(server_error::NO_SUCH_TABLE) => Ok(Log::default()),
         Err(error) => Err(error),
     }
+}
+
+async fn is_default_on(observer: &mut Session) -> Result<bool, ClusterError> {
+    Ok(observer.query("SELECT 0 /*M!100402 OR @@GLOBAL.wsrep_trx_fragment_size */").await?.scalar()? == Some(true))
+}
+
+/// Whether each client of some node streams as soon as its transaction is large enough.
+pub(crate) async fn is_default(connector: &Connector) -> bool {
+    connector.observe_all(async |session| is_default_on(session).await).await.contains(&Ok(true))
 }
 
 /// A text that changes when the log is written. The time has only whole seconds, and InnoDB resets the counter now and then, so
@@ -77,11 +83,14 @@ pub(crate) async fn log_mark(observer: &mut Session) -> Result<String, ClusterEr
     Ok(observer.query(SQL).await?.scalar()?.unwrap_or_default())
 }
 
-/// Whether clients are streaming now. It takes up to [`FRESH_WRITE_WINDOW`] where the log has just been written.
+/// Whether clients are streaming now, or by default. It takes up to [`FRESH_WRITE_WINDOW`] where the log has just been written.
 ///
 /// Under `migrate`, the barrier of one statement hides the log from the plan of the next. A recent look then still holds, as it
 /// does for the later statements of one run.
 pub(crate) async fn is_in_use(connector: &Connector) -> bool {
+    if is_default(connector).await {
+        return true;
+    }
     let last_look = || connector.no_streaming_at.lock().unwrap_or_else(PoisonError::into_inner);
     let (began, has_recent_look) =
         (Instant::now(), last_look().is_some_and(|at| at.elapsed() < RECENT_STREAMING_WINDOW));

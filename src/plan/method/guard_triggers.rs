@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sha2::{Digest, Sha256};
 
-use super::temporary_names::GUARD_PREFIX;
+use super::temporary_names::{GUARD_PREFIX, wait_at_streaming_gate};
 use crate::ddl::{Guard, Reason, parse};
 use crate::plan::check::missing_privilege;
 use crate::plan::facts::{NodeFacts, TableName};
@@ -45,11 +45,12 @@ impl TableGuards {
             let name = TriggerKind::Guard.name(&digest, number + 1);
             // A new trigger fires after the table's existing ones, so it checks the row as they have changed it.
             let create = format!(
-                "CREATE OR REPLACE TRIGGER {}.{} {moment} ON {}.{} FOR EACH ROW BEGIN{body} END",
+                "CREATE OR REPLACE TRIGGER {}.{} {moment} ON {}.{} FOR EACH ROW BEGIN {}{body} END",
                 quote(&on.database),
                 quote(&name),
                 quote(&on.database),
                 quote(&on.table),
+                wait_at_streaming_gate(),
             );
             let list = if of_changed { &mut local } else { &mut triggers };
             list.push(GuardObject { database: on.database, name, create });

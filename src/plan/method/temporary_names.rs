@@ -10,9 +10,19 @@ pub(crate) const SHADOW_TABLE_PREFIX: &str = "galera_schema_shadow_";
 pub(crate) const OLD_TABLE_PREFIX: &str = "galera_schema_old_";
 /// A user variable that marks the migration's own sessions, so that the run's triggers can tell their writes from those of clients.
 pub(crate) const OWN_SESSION_VARIABLE: &str = "@galera_schema_run";
+/// The named lock by which a run keeps streaming clients out of its triggers (`engine/apply/nodes/streaming_gate.rs`).
+pub(crate) const STREAMING_GATE: &str = "galera_schema_streaming";
 /// Marks the names of an old table that `keep_old` keeps, and of the triggers that keep it current.
 pub(crate) const SWAP_BACK_TAG: &str = "k";
 pub(crate) const SWAP_BACK_TABLE_PREFIX: &str = "galera_schema_shadow_k";
+
+/// The first statement of each trigger of a run. A streaming client waits in it until the run closes its connection.
+pub(crate) fn wait_at_streaming_gate() -> String {
+    format!(
+        "IF @@wsrep_trx_fragment_size > 0 AND {OWN_SESSION_VARIABLE} IS NULL AND IS_USED_LOCK('{STREAMING_GATE}') THEN \
+         DO GET_LOCK('{STREAMING_GATE}', 60), RELEASE_LOCK('{STREAMING_GATE}'); END IF;"
+    )
+}
 
 /// The triggers that a run makes, by what their names tell. Stopped runs hold such names, so their form must stay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -11,7 +11,7 @@ use crate::ddl::handler::Handler;
 use crate::ddl::model::BaseType;
 use crate::dml::{Chunks, narrowed};
 use crate::plan::facts::TableName;
-use crate::plan::method::temporary_names::SWAP_BACK_TAG;
+use crate::plan::method::temporary_names::{SWAP_BACK_TAG, wait_at_streaming_gate};
 use crate::plan::{LateCheck, SHADOW_TABLE_PREFIX, TriggerKind, Values};
 use crate::quirk::Quirk;
 use crate::sql::quote_name;
@@ -57,7 +57,7 @@ impl Mirror {
         Self {
             trigger: TriggerKind::Mirror.name(tag, event.to_ascii_lowercase()),
             event: event.to_owned(),
-            body: format!("BEGIN {} {body} END", idle_without_shadow(tag)),
+            body: format!("BEGIN {} {} {body} END", idle_without_shadow(tag), wait_at_streaming_gate()),
         }
     }
 }

@@ -5,6 +5,7 @@ use super::wanted::{Replayed, Writes};
 use crate::ddl::handler::Handler;
 use crate::dml::Chunks;
 use crate::plan::facts::TableName;
+use crate::plan::method::temporary_names::wait_at_streaming_gate;
 use crate::plan::{GuardObject, OWN_SESSION_VARIABLE, Replay};
 use crate::sql::quote_name;
 
@@ -183,11 +184,12 @@ fn after_trigger(
 ) -> GuardObject {
     let name = format!("{watch}_{role}{}", event.to_ascii_lowercase());
     let create = format!(
-        "CREATE OR REPLACE TRIGGER {}.{} AFTER {event} ON {} FOR EACH ROW BEGIN {handlers} \
+        "CREATE OR REPLACE TRIGGER {}.{} AFTER {event} ON {} FOR EACH ROW BEGIN {handlers} {} \
          IF {OWN_SESSION_VARIABLE} IS NULL AND ({condition}) THEN {steps} END IF; END",
         quote_name(&table.database),
         quote_name(&name),
         table.quoted(),
+        wait_at_streaming_gate(),
     );
     GuardObject { database: table.database.clone(), name, create }
 }

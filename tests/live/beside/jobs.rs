@@ -112,7 +112,9 @@ async fn rows_are_compared_only_after_a_client_has_streamed() -> Result<(), Erro
     let sandbox = shared().await;
     for streams in [false, true] {
         loaded(&sandbox, "shop", ORDERS).await;
-        let run = held(&sandbox, "shadow-table", "swap");
+        let config = quick_config(&sandbox);
+        let options = ["--method", "shadow-table", "--accept", "cluster-hang"];
+        let run = crate::cached_statements::held(config.path(), "shop", &options, WIDEN);
         let mut job = sandbox.nodes()[0].connect().await?;
         job.query_drop(format!(
             "SET wsrep_trx_fragment_unit = 'rows', wsrep_trx_fragment_size = {}",
@@ -176,10 +178,8 @@ async fn rows_are_also_compared_after_a_rename_and_an_abort() -> Result<(), Erro
     let sql = format!("{WIDEN}; RENAME TABLE orders TO sales");
     for aborts in [false, true] {
         loaded(&sandbox, "shop", ORDERS).await;
-        let arguments =
-            ["apply", "--yes", "-D", "shop", "--method", "shadow-table", "--hold-before", "swap", "-e", &sql];
-        let mut run = Running::start(config.path(), &arguments);
-        assert!(run.until("paused", 1));
+        let options = ["--method", "shadow-table", "--accept", "cluster-hang"];
+        let run = crate::cached_statements::held(config.path(), "shop", &options, &sql);
         let streams =
             "SET wsrep_trx_fragment_unit = 'rows', wsrep_trx_fragment_size = 1; DELETE FROM shop.orders WHERE id < 9";
         sandbox.nodes()[0].execute(streams).await?;

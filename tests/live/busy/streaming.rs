@@ -1,4 +1,4 @@
-//! Beside clients with streaming replication, no statement aborts a transaction, and a run asks before it adds triggers.
+//! Beside clients with streaming replication, no statement aborts a transaction, and no trigger of a run lets the nodes differ.
 
 use galera_schema::sandbox::Node;
 use mysql_async::Conn;
@@ -6,14 +6,73 @@ use mysql_async::prelude::Queryable;
 
 use super::stops::hold;
 use super::{TRIGGER, config, shop};
-use crate::resume::Running;
+use crate::cached_statements::held;
+use crate::folders::assert_says;
+use crate::resume::{Running, quick_config};
+use crate::shadow_table::{apply, loaded};
 use crate::sites::Outcome;
-use crate::support::{Test, schema_with, shared};
+use crate::support::{Test, all_caught_up, schema, schema_with, shared};
 
 const CHANGE: &str = "ALTER TABLE basket ADD x INT";
 
 pub fn tests() -> Vec<Test> {
-    vec![test!(Full, a_statement_waits_for_its_quiet_moment), test!(Long, without_a_quiet_moment_the_run_asks)]
+    vec![
+        test!(Full, a_statement_waits_for_its_quiet_moment),
+        test!(Long, without_a_quiet_moment_the_run_asks),
+        test!(Full, a_job_that_begins_under_a_mirror_is_closed),
+        test!(Long, a_job_that_begins_under_a_watch_is_closed),
+        test!(Full, where_all_clients_stream_a_copy_asks),
+    ]
+}
+
+const SALES: &str = "CREATE TABLE t (id INT PRIMARY KEY, n INT NOT NULL); INSERT INTO t VALUES (1, 0), (2, 0);
+    CREATE TABLE u LIKE t; INSERT INTO u VALUES (1, 0)";
+const WIDEN: &str = "ALTER TABLE t MODIFY n BIGINT NOT NULL";
+
+async fn a_job_that_begins_under_a_mirror_is_closed() -> Outcome {
+    assert_jobs_are_closed(&["--method", "shadow-table"], WIDEN).await
+}
+
+async fn a_job_that_begins_under_a_watch_is_closed() -> Outcome {
+    let sql = "ALTER TABLE t ADD cents INT; UPDATE t SET cents = n * 100; DROP TABLE u; ALTER TABLE t DROP n";
+    assert_jobs_are_closed(&[], sql).await
+}
+
+/// Each job's last row is a duplicate. If the job went on to commit, the other nodes would keep its first two rows.
+async fn assert_jobs_are_closed(options: &[&str], sql: &str) -> Outcome {
+    let sandbox = shared().await;
+    loaded(&sandbox, "streams_late", SALES).await;
+    let config = quick_config(&sandbox);
+    let mut run = held(config.path(), "streams_late", options, sql);
+    for (node, unit) in sandbox.nodes().iter().zip(["rows", "bytes", "statements"]) {
+        let mut job = node.connect().await?;
+        job.query_drop(format!("SET wsrep_trx_fragment_unit = '{unit}', wsrep_trx_fragment_size = 1; BEGIN")).await?;
+        let failed = job.query_drop("INSERT INTO streams_late.t (id, n) VALUES (7, 0), (8, 0), (1, 0)").await;
+        assert!(failed.is_err() && job.query_drop("COMMIT").await.is_err(), "{unit}: {failed:?}");
+    }
+    sandbox.nodes()[1].execute("INSERT INTO streams_late.t (id, n) VALUES (3, 0)").await?;
+    schema(&sandbox, &["resume"]).expect_code(0);
+    while run.until("paused", 1) {
+        schema(&sandbox, &["resume"]).expect_code(0);
+    }
+    let last = run.last_event().to_owned();
+    assert!(run.end() == 0 && last.contains("3 connection(s) with streaming replication"), "{last}");
+    all_caught_up(&sandbox).await;
+    for node in sandbox.nodes() {
+        assert_eq!(node.value("SELECT GROUP_CONCAT(id ORDER BY id) FROM streams_late.t").await?.unwrap(), "1,2,3");
+    }
+    Ok(())
+}
+
+async fn where_all_clients_stream_a_copy_asks() -> Outcome {
+    let sandbox = shared().await;
+    loaded(&sandbox, "streams_all", SALES).await;
+    let node = &sandbox.nodes()[2];
+    node.execute("SET GLOBAL wsrep_trx_fragment_size = 1000000").await?;
+    let asked = schema(&sandbox, &[&apply("streams_all", WIDEN)[..], &["--yes"]].concat());
+    node.execute("SET GLOBAL wsrep_trx_fragment_size = 0").await?;
+    assert_says(&asked.expect_code(3), &["cluster-hang"]);
+    Ok(())
 }
 
 /// Always has a streaming transaction open, and none that is old enough to be waited for. They leave `basket` alone.

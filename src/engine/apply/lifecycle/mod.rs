@@ -283,8 +283,8 @@ async fn wind_up(cx: &mut Context<'_>, ending: &mut Ending, goal: Goal, gone_are
     }
     session::close(cx, ending.outcome.is_final()).await;
     Box::pin(trigger_cache::at_end(cx)).await;
-    if let Some(stale_clients) = cx.nodes.upkeep.summary() {
-        add_sentence(ending, &stale_clients);
+    if let Some(closed_clients) = cx.nodes.open_streaming_gate().await {
+        add_sentence(ending, &closed_clients);
     }
 }
 

@@ -4,6 +4,7 @@ pub(crate) mod procedure_cache;
 mod replication;
 mod silent;
 mod steps;
+mod streaming_gate;
 mod streaming_watch;
 
 use std::borrow::Cow;
@@ -36,6 +37,7 @@ use crate::join::join_all;
 use crate::plan::Inflow;
 use crate::server_error;
 use procedure_cache::ProcedureCache;
+use streaming_gate::StreamingGate;
 use streaming_watch::StreamingWatch;
 
 /// A short `drain_timeout` is no reason to leave triggers half-made.
@@ -61,6 +63,7 @@ pub(crate) struct Nodes {
     threads_at_start: Option<replication::ThreadCounts>,
     /// Only a run with triggers has one.
     streaming_watch: Option<StreamingWatch>,
+    streaming_gate: Option<StreamingGate>,
     /// The codes of the risks that the user has accepted.
     pub(crate) accepted: Vec<String>,
     /// How long DDL on one node is tried while its table is in use.
@@ -114,6 +117,7 @@ impl Nodes {
             threads_left_alone: Vec::new(),
             threads_at_start: None,
             streaming_watch: None,
+            streaming_gate: None,
             accepted: Vec::new(),
             patience,
             balancers: settings.balancers.clone(),

@@ -1,15 +1,18 @@
 //! Notices whether a client has used streaming replication while the run had triggers.
 //!
 //! On a table with any trigger, a streaming transaction survives a failed statement, and the other nodes keep the rows of that
-//! statement (seen on 10.11.19). The run then compares the nodes' rows at its end. It goes by the counters of the table that holds
-//! the fragments, and reads them around each IST barrier, which is streamed too.
+//! statement (seen on 10.11.19). The gate prevents that, but not while no process has the run, or under `cluster-hang`. So the
+//! run also compares the nodes' rows at its end. It goes by the counters of the table that holds the fragments, and reads them around
+//! each IST barrier, which is streamed too.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
 use super::Nodes;
-use crate::cluster::facts::streaming::log_mark;
+use super::streaming_gate::StreamingGate;
+use crate::cluster::facts::streaming::{is_default, log_mark};
+use crate::ordering::CLUSTER_HANG;
 
 #[derive(Default, Serialize, Deserialize)]
 pub(super) struct StreamingWatch {
@@ -25,6 +28,22 @@ impl Nodes {
             self.streaming_watch = Some(StreamingWatch { has_streamed: is_resumed, ..StreamingWatch::default() });
             self.disregard_own_streaming().await;
         }
+        // Where all clients stream, a new run has asked. One that is taken over must not close them all.
+        if !self.speller.accepts_hang && !is_default(&self.connector).await {
+            self.streaming_gate = Some(StreamingGate::shut(&self.connector, &self.all).await);
+        }
+    }
+
+    /// Lets streaming clients pass again. Returns a sentence for the run's last lines, if it has closed any.
+    pub(crate) async fn open_streaming_gate(&mut self) -> Option<String> {
+        let closed = self.streaming_gate.take()?.open().await;
+        (closed > 0).then(|| {
+            format!(
+                "{closed} connection(s) with streaming replication (`wsrep_trx_fragment_size`) wrote under the run's triggers, \
+                 and were closed to keep the nodes equal. Their open transactions were rolled back. To let such clients \
+                 write during a run, add --accept {CLUSTER_HANG}."
+            )
+        })
     }
 
     /// Whether a client may have streamed since the run began.

@@ -105,11 +105,14 @@ pub static CONFIGURATIONS: [Configuration; 18] = [
              innodb_rollback_on_timeout=1; innodb_strict_mode=0; \
              sql_mode=NO_AUTO_CREATE_USER,NO_ENGINE_SUBSTITUTION; event_scheduler=ON; wsrep_max_ws_rows=131072",
     ),
-    with(
-        "streaming",
-        &[],
-        "wsrep_trx_fragment_unit=rows; wsrep_trx_fragment_size=1000; wsrep_forced_binlog_format=ROW",
-    ),
+    Configuration {
+        accept: Some("cluster-hang"),
+        ..with(
+            "streaming",
+            &[],
+            "wsrep_trx_fragment_unit=rows; wsrep_trx_fragment_size=1000; wsrep_forced_binlog_format=ROW",
+        )
+    },
     with("strict", &[], "wsrep_mode=REQUIRED_PRIMARY_KEY,STRICT_REPLICATION"),
     Configuration {
         accept: Some("read-only-lifted"),
