@@ -14,7 +14,7 @@ use crate::server_error::{
 };
 use crate::sql::quote_text;
 
-/// The named lock that a client takes when its cached statement is stale. A run closes the connection that holds it.
+/// The named lock that a client takes when its cached statement is stale. A run then has the node's procedures loaded anew.
 pub(crate) const STALE_CLIENT_LOCK: &str = "galera_schema_stale";
 
 /// A handler's declaration, as SQL. Where a field holds statements, each ends in a semicolon.

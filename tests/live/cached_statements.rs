@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::sync::mpsc;
 
+use galera_schema::quirk::Quirk;
 use galera_schema::sandbox::{Error, Node, Sandbox};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
@@ -24,6 +25,7 @@ pub fn tests() -> Vec<Test> {
         test!(Quick, a_running_procedure_passes_no_watch_and_no_mirror),
         test!(Quick, a_running_procedure_skips_no_trigger_at_the_swap),
         test!(Quick, a_broken_instance_is_reloaded_and_leaves_no_statement_stale),
+        test!(Full, a_stale_procedure_is_loaded_anew_and_keeps_its_connection),
         test!(Full, a_table_that_our_triggers_wrote_goes_with_a_key_for_their_table),
         test!(Quick, a_table_stays_connected_after_its_trigger_or_cascade_has_gone),
         test!(Full, a_stopped_run_and_a_kept_table_get_safe_triggers),
@@ -69,7 +71,6 @@ async fn client(node: &Node, database: &str) -> Conn {
 /// A call of `twice` that has made its first write.
 struct Call {
     gate: Conn,
-    thread: u32,
     answer: JoinHandle<(Conn, Result<(), mysql_async::Error>)>,
 }
 
@@ -85,18 +86,18 @@ impl Call {
         });
         let waits = format!("SELECT 1 FROM information_schema.processlist WHERE id = {thread} AND state = 'User lock'");
         until("the procedure waits", async || node.value(&waits).await.unwrap().is_some()).await;
-        Self { gate, thread, answer }
+        Self { gate, answer }
     }
 
     /// Lets it go on. Returns its connection, and how many of its writes have succeeded. From 11.2 on that is both.
-    async fn end(self) -> (Conn, u32, u32) {
+    async fn end(self) -> (Conn, u32) {
         self.gate.disconnect().await.unwrap();
         let (caller, called) = self.answer.await.unwrap();
         match called {
-            Ok(()) => (caller, self.thread, 2),
+            Ok(()) => (caller, 2),
             Err(mysql_async::Error::Server(error)) if error.code == 1205 => {
                 assert!(error.message.contains("cached statement"), "{error}");
-                (caller, self.thread, 1)
+                (caller, 1)
             }
             Err(other) => panic!("{other}"),
         }
@@ -135,17 +136,14 @@ async fn a_running_procedure_passes_no_watch_and_no_mirror() -> Outcome {
         .await;
         let call = Call::begin(&sandbox, "cs_call").await;
         let run = held(config.path(), "cs_call", options, sql);
-        let (caller, thread, writes) = call.end().await;
-        if writes == 1 {
-            let is_there = format!("SELECT 1 FROM information_schema.processlist WHERE id = {thread}");
-            until("the stale client is closed", async || sandbox.nodes()[0].value(&is_there).await.unwrap().is_none())
-                .await;
-        }
-        let _ = caller.disconnect().await;
+        let (mut caller, writes) = call.end().await;
+        // Its connection stays, and its next call works.
+        caller.query_drop("CALL twice()").await?;
         schema(&sandbox, &["resume"]).expect_code(0);
-        let (code, last) = run.end_with_reason();
-        assert_eq!((code, last.contains("1 client(s) had cached")), (0, writes == 1), "{last}");
-        assert_eq!(value(&sandbox, "SELECT n FROM cs_call.t WHERE id = 1").await?, writes.to_string());
+        assert_eq!(run.end(), 0);
+        caller.ping().await?;
+        caller.disconnect().await?;
+        assert_eq!(value(&sandbox, "SELECT n FROM cs_call.t WHERE id = 1").await?, (writes + 2).to_string());
     }
     Ok(())
 }
@@ -158,7 +156,7 @@ async fn a_running_procedure_skips_no_trigger_at_the_swap() -> Outcome {
         let call = Call::begin(&sandbox, "st_cached").await;
         let wire = Tripwire::before(&sandbox).await;
         assert!(matches!(wire.run(&arguments, |step| is_swap(&step.sql)).await, End::Killed(_)));
-        let (caller, _, writes) = call.end().await;
+        let (caller, writes) = call.end().await;
         caller.disconnect().await?;
         wire.finish(&["resume"]).await;
         if arguments.contains(&"--keep-old") {
@@ -199,6 +197,37 @@ async fn a_broken_instance_is_reloaded_and_leaves_no_statement_stale() -> Outcom
             .await?,
         "1000000"
     );
+    Ok(client.disconnect().await?)
+}
+
+async fn a_stale_procedure_is_loaded_anew_and_keeps_its_connection() -> Outcome {
+    let sandbox = shared().await;
+    let (node, config) = (&sandbox.nodes()[1], quick_config(&sandbox));
+    with_table(&sandbox, "cs_stale").await;
+    let procedure = "INSERT INTO t VALUES (1000000); CREATE PROCEDURE take() DELETE FROM t WHERE id = 1000000";
+    sandbox.nodes()[0].execute_in("cs_stale", procedure).await?;
+    let widen = "ALTER TABLE t MODIFY id BIGINT AUTO_INCREMENT";
+    let run = held(config.path(), "cs_stale", &["--method", "shadow-table"], widen);
+    let mut client = client(node, "cs_stale").await;
+    // The first call, on a broken instance, leaves the shadow table off the procedure's list.
+    run.signal(Signal::SIGSTOP);
+    break_instance(node, "cs_stale").await;
+    let mut errors = vec![client.query_drop("CALL take()").await];
+    node.execute("FLUSH LOCAL TABLES cs_stale.t").await?;
+    for _ in 0..2 {
+        errors.push(client.query_drop("CALL take()").await);
+    }
+    run.signal(Signal::SIGCONT);
+    let version = node.value("SELECT VERSION()").await?.unwrap().parse().unwrap();
+    // Later servers parse the statement again by themselves.
+    if !Quirk::ReparsesTriggers.is_in(version) {
+        assert!(format!("{:?}", errors[2]).contains("cached statement"), "{errors:?}");
+        let client = tokio::sync::Mutex::new(&mut client);
+        until("the procedure works", async || client.lock().await.query_drop("CALL take()").await.is_ok()).await;
+    }
+    schema(&sandbox, &["resume"]).expect_code(0);
+    assert_eq!(run.end(), 0);
+    assert_eq!(client.query_first("SELECT COUNT(*) FROM t WHERE id = 1000000").await?, Some(0));
     Ok(client.disconnect().await?)
 }
 

@@ -121,7 +121,7 @@ impl<'a> ProcessList<'a> {
         busy.extend(named_locks::holders(self.session).await?.unwrap_or_default());
         let mut closed = 0;
         for Client { id, query_id, .. } in idle.iter().filter(|client| !busy.contains(&client.id)) {
-            closed += usize::from(close_if_idle(self.session, *id, Some(*query_id)).await?);
+            closed += usize::from(close_if_idle(self.session, *id, *query_id).await?);
         }
         Ok(closed)
     }
@@ -161,12 +161,11 @@ impl<'a> ProcessList<'a> {
     }
 }
 
-/// Closes a connection that runs no statement, and says whether it has. With `query_id`, it must have run nothing since that one.
-pub(crate) async fn close_if_idle(session: &mut Session, id: u64, query_id: Option<u64>) -> Result<bool, ClusterError> {
-    let since = query_id.map_or_else(String::new, |query_id| format!(" AND QUERY_ID = {query_id}"));
+/// Closes a connection that has run nothing since the statement `query_id`, and says whether it has.
+async fn close_if_idle(session: &mut Session, id: u64, query_id: u64) -> Result<bool, ClusterError> {
     let sql = format!(
-        "BEGIN NOT ATOMIC IF EXISTS (SELECT 1 FROM information_schema.PROCESSLIST WHERE ID = {id}{since} AND COMMAND = 'Sleep') \
-         THEN KILL CONNECTION {id}; SELECT 1; ELSE SELECT 0; END IF; END"
+        "BEGIN NOT ATOMIC IF EXISTS (SELECT 1 FROM information_schema.PROCESSLIST WHERE ID = {id} AND QUERY_ID = {query_id} AND \
+         COMMAND = 'Sleep') THEN KILL CONNECTION {id}; SELECT 1; ELSE SELECT 0; END IF; END"
     );
     match session.query(&sql).await {
         Ok(rows) => Ok(rows.iter().any(|row| row.get::<i64>(0).is_ok_and(|did| did == 1))),

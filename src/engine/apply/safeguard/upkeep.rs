@@ -11,22 +11,6 @@ pub(crate) struct Upkeep {
     /// The tables that may have triggers of the run now.
     pub(crate) tables: BTreeSet<TableName>,
     pub(crate) next_look: Option<Instant>,
-    /// The stale clients by node and thread, and whether their connections could be closed.
-    pub(crate) stale: BTreeMap<(usize, u64), bool>,
-}
-
-impl Upkeep {
-    /// A sentence for the run's last lines, if there were stale clients.
-    pub(crate) fn summary(&self) -> Option<String> {
-        let (count, left) = (self.stale.len(), self.stale.values().filter(|is_closed| !**is_closed).count());
-        let what =
-            format!("{count} client(s) had cached a statement from before the run's triggers, and got error 1205.");
-        match (count, left) {
-            (0, _) => None,
-            (_, 0) => Some(format!("{what} Their connections were closed.")),
-            _ => {
-                Some(format!("{what} The connections of {left} could not be closed, so these clients must reconnect."))
-            }
-        }
-    }
+    /// When the cached procedures of a node were last outdated.
+    pub(crate) outdated_at: BTreeMap<usize, Instant>,
 }

@@ -1,16 +1,19 @@
-//! Looks after the run's triggers while they are in force: closes the connections whose cached statements are stale,
-//! and reloads a table that has a broken instance.
+//! Looks after the run's triggers while they are in force: has stale procedures loaded anew, and reloads a table that has a
+//! broken instance.
+//!
+//! A stale client's connection is never closed. No KILL can be tied to a moment between two statements, so it could hit a commit, and
+//! the client would repeat a write that was kept.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::cluster::{ClusterError, Session, ignore_server_error};
+use crate::cluster::{ClusterError, Session, quote_name};
 use crate::ddl::handler::STALE_CLIENT_LOCK;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::sender::Sender;
-use crate::engine::runtime::process_list::close_if_idle;
+use crate::engine::scratch::session::unreplicated;
 use crate::engine::shadow_table::own_triggers::last_loaded;
 use crate::server_error;
 use crate::sql::TableName;
@@ -19,6 +22,8 @@ use crate::sql::TableName;
 const MIN_INTERVAL_AND_ROUND_TRIPS: (Duration, u32) = (Duration::from_millis(100), 50);
 /// How long a reload searches for a quiet moment.
 const QUIET_SEARCH_TIME: Duration = Duration::from_millis(200);
+/// The first stale client of a node keeps its mark while it is connected, and so hides later ones. These are served this often.
+const OUTDATE_INTERVAL: Duration = Duration::from_secs(2);
 /// Closes all cached tables that nobody uses, and waits for nothing.
 const CLOSE_UNUSED: &str = "FLUSH LOCAL TABLES";
 
@@ -37,28 +42,44 @@ pub(crate) async fn run_on_all_nodes(nodes: &mut Nodes) {
         return;
     }
     let on_node = async |_, observer: &mut Session| {
-        Ok((close_stale(observer).await?, tables_with_broken_triggers(observer, &tables).await?, observer.round_trip()))
+        Ok((
+            has_stale_client(observer).await?,
+            tables_with_broken_triggers(observer, &tables).await?,
+            observer.round_trip(),
+        ))
     };
     let mut interval = MIN_INTERVAL_AND_ROUND_TRIPS.0;
-    for (node, (stale, broken, round_trip)) in nodes.on_answering(on_node).await {
+    for (node, (has_stale, broken, round_trip)) in nodes.on_answering(on_node).await {
         interval = interval.max(MIN_INTERVAL_AND_ROUND_TRIPS.1 * round_trip);
-        nodes.upkeep.stale.extend(stale.into_iter().map(|(thread, is_closed)| ((node, thread), is_closed)));
         for table in broken {
             if let Err(error) = reload(nodes, node, &table).await {
                 tracing::info!("The triggers of {table} were not reloaded: {error}");
+            }
+        }
+        if has_stale && nodes.upkeep.outdated_at.get(&node).is_none_or(|at| at.elapsed() > OUTDATE_INTERVAL) {
+            nodes.upkeep.outdated_at.insert(node, Instant::now());
+            if let Err(error) = outdate_procedures(nodes, node).await {
+                tracing::warn!("A client of {} has a stale procedure, and must reconnect. {error}", nodes.name(node));
             }
         }
     }
     nodes.upkeep.next_look = Some(Instant::now() + interval);
 }
 
-/// Closes the connection that a trigger has marked as stale. Its client prepares its statements anew in the next one.
-/// A statement that runs may commit, and its client would not learn of that, so a busy connection waits for a later look.
-async fn close_stale(observer: &mut Session) -> Result<Option<(u64, bool)>, ClusterError> {
-    let holder =
-        observer.query(&format!("SELECT IS_USED_LOCK('{STALE_CLIENT_LOCK}')")).await?.scalar::<Option<u64>>()?;
-    let Some(thread) = holder.flatten() else { return Ok(None) };
-    Ok(Some((thread, ignore_server_error(close_if_idle(observer, thread, None).await)? == Some(true))))
+/// Whether a trigger has marked a connection as stale.
+async fn has_stale_client(observer: &mut Session) -> Result<bool, ClusterError> {
+    Ok(observer.query(&format!("SELECT IS_USED_LOCK('{STALE_CLIENT_LOCK}') IS NOT NULL")).await?.scalar()?
+        == Some(true))
+}
+
+/// Makes each connection of a node load its procedures anew at their next call, as any DDL on a view does. A prepared statement
+/// needs only the reload of its table.
+async fn outdate_procedures(nodes: &Nodes, node: usize) -> Result<(), ClusterError> {
+    let view = format!("{}.outdate_procedures", quote_name(nodes.speller.home()));
+    let mut session = unreplicated(&nodes.connector, &nodes.all[node]).await?;
+    let done = session.query_all(&format!("CREATE OR REPLACE VIEW {view} AS SELECT 1; DROP VIEW {view}")).await;
+    session.close().await;
+    done.map(drop)
 }
 
 /// The tables of which the next client would get a broken instance. Such a one lacks the triggers after the broken one.
