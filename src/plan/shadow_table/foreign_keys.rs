@@ -37,6 +37,8 @@ pub enum KeyStage {
     Early = 4,
     /// On the original table, while it is kept for a swap back.
     OldTable = 5,
+    /// As `Retired`, for a key that cascades on delete and has restricted only updates.
+    RetiredOnUpdate = 6,
 }
 
 /// How the temporary names of foreign keys are made.
@@ -118,15 +120,20 @@ impl Link {
         let (name, stage) = self.name.rsplit_once(KeyNames::InOrder.marker())?;
         let is_at = |it: KeyStage| stage.parse() == Ok(it as u8);
         let on_delete = if is_at(KeyStage::Retired) { None } else { self.on_delete.clone() };
-        (!is_at(KeyStage::Early)).then(|| Self { name: name.to_owned(), on_delete, ..self.clone() })
+        let on_update = if is_at(KeyStage::RetiredOnUpdate) { None } else { self.on_update.clone() };
+        (!is_at(KeyStage::Early)).then(|| Self { name: name.to_owned(), on_delete, on_update, ..self.clone() })
     }
 
-    /// The key that replaces this RESTRICT key on the original table just before the swap, so that its stale rows cannot block the
-    /// delete of a parent afterwards. `None`: the key is just dropped, because it has no ON UPDATE action that must last until the
-    /// swap.
+    /// The key that replaces this one on the original table just before the swap, so that its stale rows cannot block a write to a
+    /// parent afterwards. Its one cascade, which must last until the swap, also takes the place of its RESTRICT. `None`: the key
+    /// has no cascade, and is just dropped.
     pub(crate) fn replacement_on_old_table(&self, names: KeyNames) -> Option<Self> {
-        let cascades = matches!(self.on_update.as_deref(), Some("CASCADE" | "SET NULL"));
-        cascades
+        let cascades = |action: &Option<String>| matches!(action.as_deref(), Some("CASCADE" | "SET NULL"));
+        if cascades(&self.on_delete) {
+            let renamed = names.with_temporary_name(KeyStage::RetiredOnUpdate, self);
+            return Some(Self { on_update: self.on_delete.clone(), ..renamed });
+        }
+        cascades(&self.on_update)
             .then(|| Self { on_delete: self.on_update.clone(), ..names.with_temporary_name(KeyStage::Retired, self) })
     }
 
@@ -181,9 +188,17 @@ fn cascades(key: &ForeignKey) -> [Option<ReferentialAction>; 2] {
     [key.on_delete, key.on_update].map(|action| Some(action).filter(changes_rows))
 }
 
-/// The foreign keys that forbid the delete of a parent, and that the change keeps or replaces. One that will cascade does so already.
+/// The foreign keys that forbid the delete of a parent or a change of its key, and that the change keeps or replaces. One that will
+/// cascade does so already.
 pub(super) fn restricting_links(table: &TableName, Values { before, after }: Values<'_>) -> Vec<Link> {
-    let restricts = |key: &&ForeignKey| cascades(key)[0].is_none();
+    // The server allows no ON UPDATE CASCADE on a column that an expression reads.
+    let computed = before.columns.iter().filter_map(|column| column.generated.as_ref()).flat_map(|it| &it.columns);
+    let read = Vec::from_iter(computed.chain(before.checks.iter().flat_map(|check| &check.columns)));
+    let restricts = |key: &&ForeignKey| match cascades(key) {
+        [None, _] => true,
+        [Some(_), None] => parent_of(table, key) != *table && !key.columns.iter().any(|id| read.contains(&id)),
+        [Some(_), Some(_)] => false,
+    };
     let stays = |key: &&ForeignKey| after.foreign_keys.iter().any(|it| joins_alike(table, key, it));
     before.foreign_keys.iter().filter(restricts).filter(stays).map(|key| Link::of(table, before, key)).collect()
 }

@@ -69,8 +69,8 @@ pub struct ShadowTable {
     pub foreign_keys: Vec<ShadowLink>,
     #[serde(default)]
     pub key_names: KeyNames,
-    /// The foreign keys that forbid deleting a parent in both tables. The original loses them just before the swap: its stale rows
-    /// would block such deletes afterwards.
+    /// The foreign keys that forbid deleting a parent, or changing its key, in both tables. The original loses them just before the
+    /// swap: its stale rows would block such writes afterwards.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub restricting: Vec<Link>,
     /// The new cascading foreign keys, under temporary names. The run adds them to the original table too before the backfill, or a

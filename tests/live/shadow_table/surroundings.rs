@@ -2,11 +2,12 @@
 
 use galera_schema::sandbox::{Error, Options, Scoped, Shape};
 
-use super::{apply, keeping, loaded, schema_under};
+use super::tripwire::{End, Tripwire};
+use super::{apply, is_swap, keeping, loaded, schema_under};
 use crate::folders::{assert_says, value};
 use crate::referee::snapshot::Snapshot;
 use crate::servers::{NEXT_SERIES, fetched};
-use crate::support::{Need, Test, schema, shared};
+use crate::support::{Need, Test, all_caught_up, schema, shared};
 
 pub fn tests() -> Vec<Test> {
     let next_series = Need { what: "the next series from Debian's archive", is_met: || fetched(NEXT_SERIES).is_some() };
@@ -15,6 +16,7 @@ pub fn tests() -> Vec<Test> {
         test!(Quick, the_definer_of_a_mirror_is_checked_and_named),
         test!(Full, settings_that_concern_the_mirror_are_in_the_plan),
         test!(Full, a_swap_back_keeps_fractions_and_names_outside_ascii),
+        test!(Full, the_old_table_holds_no_parent_after_the_swap),
         test!(Full, update_of_a_column_stays_in_its_trigger).needs(next_series),
         test!(Full, audited_queries_need_consent_from_11_2).needs(next_series),
     ]
@@ -22,6 +24,32 @@ pub fn tests() -> Vec<Test> {
 
 const TABLE: &str = "CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, n INT)";
 const WIDEN: &str = "ALTER TABLE t MODIFY n BIGINT";
+
+/// The run dies with its RENAME, so the old table still has the children that a client then deletes from the new one.
+async fn the_old_table_holds_no_parent_after_the_swap() -> Result<(), Error> {
+    const TABLES: &str = "CREATE TABLE p (id INT PRIMARY KEY); INSERT INTO p VALUES (1), (2);
+        CREATE TABLE q LIKE p; INSERT INTO q VALUES (1), (2); CREATE TABLE t (id INT PRIMARY KEY, p INT, q INT, n INT,
+        CONSTRAINT to_p FOREIGN KEY (p) REFERENCES p (id), CONSTRAINT to_q FOREIGN KEY (q) REFERENCES q (id) ON DELETE CASCADE);
+        INSERT INTO t VALUES (1, 1, 1, 0), (2, 2, 2, 0)";
+    const CASCADE: &str = "ALTER TABLE t DROP FOREIGN KEY to_p;
+        ALTER TABLE t ADD CONSTRAINT to_p FOREIGN KEY (p) REFERENCES p (id) ON DELETE CASCADE";
+    const RULES: &str = "SELECT GROUP_CONCAT(constraint_name, ' ', update_rule, ' ', delete_rule ORDER BY constraint_name) FROM \
+        information_schema.referential_constraints WHERE constraint_schema = 'st_parent'";
+    let sandbox = shared().await;
+    for (sql, on_delete) in [(WIDEN, "RESTRICT"), (CASCADE, "CASCADE")] {
+        loaded(&sandbox, "st_parent", TABLES).await;
+        let wire = Tripwire::before(&sandbox).await;
+        assert!(matches!(wire.run(&apply("st_parent", sql), |step| is_swap(&step.sql)).await, End::Killed(_)));
+        all_caught_up(&sandbox).await;
+        let writes = "DELETE FROM t WHERE id = 1; DELETE FROM p WHERE id = 1; UPDATE q SET id = 9 WHERE id = 1";
+        sandbox.nodes()[0].execute_in("st_parent", writes).await?;
+        let in_use = sandbox.nodes()[0].execute_in("st_parent", "UPDATE q SET id = 8 WHERE id = 2").await;
+        assert!(in_use.is_err_and(|error| error.to_string().contains("foreign key constraint fails")));
+        wire.finish(&["resume"]).await;
+        assert_eq!(value(&sandbox, RULES).await?, format!("to_p RESTRICT {on_delete},to_q RESTRICT CASCADE"));
+    }
+    Ok(())
+}
 
 async fn the_definer_of_a_mirror_is_checked_and_named() -> Result<(), Error> {
     let sandbox = shared().await;
