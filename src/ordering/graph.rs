@@ -82,6 +82,10 @@ impl TableGraph {
         self.tables.extend(targets.into_iter().filter(|it| it.table == name));
     }
 
+    pub(crate) fn table_names(&self) -> &Tables {
+        &self.tables
+    }
+
     pub(crate) fn has_table(&self, table: &TableName) -> bool {
         self.tables.contains(&self.server.fold(table.clone()))
     }
@@ -154,7 +158,7 @@ impl TableGraph {
     }
 
     /// These tables, and those that the server opens for writing along with them.
-    pub(super) fn written_with(&self, tables: Tables) -> Tables {
+    pub(crate) fn written_with(&self, tables: Tables) -> Tables {
         reachable(tables, self.writes_along())
     }
 

@@ -36,6 +36,10 @@ impl NewTables {
         }
     }
 
+    pub(crate) fn contains(&self, table: &TableName) -> bool {
+        self.catalog.table(Some(&table.database), &table.table).table().is_some()
+    }
+
     /// The plan of `sql` if it can be sent unchanged in TOI, assuming a tiny table. `script` is the session's SETs and then `sql`.
     pub(crate) fn plan(
         &self,

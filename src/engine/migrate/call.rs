@@ -4,11 +4,13 @@ use super::Migration;
 use super::question::{Question, statement_id};
 use super::refusal::{self, ClientError};
 use super::tool_session::{ToolSession, broken_session_failure};
-use super::without_run;
+use super::without_run::{self, CallProtection};
 use crate::ddl::ast::Kind;
 use crate::endpoint::{Change, Endpoint, Reply};
 use crate::engine::Signals;
+use crate::engine::apply::safeguard::write_hold::Exposed;
 use crate::engine::runtime::reporter::Listener;
+use crate::failure::Failure;
 use crate::ordering::CLUSTER_HANG;
 use crate::plan::{COPIED_MEANWHILE, DATA_LOSS, Method, Plan, PlannedStatement, WRITE_STALL};
 use crate::report::run::one_line;
@@ -23,7 +25,7 @@ impl Migration<'_> {
         signals: &mut Signals,
     ) -> Result<(), ClientError> {
         let Ok(session) = ToolSession::read(&mut *change.backend.lock().await, "DO 0").await? else { return Ok(()) };
-        self.plan_and_ask(change, &session, endpoint, sink, signals).await.map(drop)
+        self.plan_and_ask((change, &session), false, endpoint, sink, signals).await.map(drop)
     }
 
     /// Runs a CALL. If it only changes rows, and not too many, it is retried on conflicts with clients.
@@ -34,32 +36,42 @@ impl Migration<'_> {
         sink: &mut dyn Listener,
         signals: &mut Signals,
     ) -> Result<Reply, ClientError> {
-        let plan = self.plan_and_ask(change, session, endpoint, sink, signals).await?;
+        let (plan, exposed) = self.plan_and_ask((change, session), true, endpoint, sink, signals).await?.unzip();
         let may_repeat = plan.as_ref().and_then(|plan| plan.statements.last()).is_some_and(|call| {
             call.effect.kind == Kind::Call
                 && call.rows().is_some_and(|rows| {
                     !rows.commits_itself() && rows.routine.as_ref().is_some_and(|routine| routine.sets.is_empty())
                 })
         });
+        let hold =
+            without_run::hold_writes(self.connector, exposed.unwrap_or_default()).await.map_err(Failure::from)?;
         let mut backend = change.backend.lock().await;
-        let reply =
-            if may_repeat { backend.until_committed(&change.sql).await } else { backend.ask(&change.sql).await };
-        Ok(reply.map_err(broken_session_failure)?)
+        let hold = hold.for_call(&endpoint.node().name, backend.thread().into());
+        let called = async {
+            if may_repeat { backend.until_committed(&change.sql).await } else { backend.ask(&change.sql).await }
+        };
+        Ok(Box::pin(hold.during(called)).await.map_err(broken_session_failure)?)
     }
 
-    /// `None` if it cannot be planned. The server has a better error for that.
+    /// The plan, and the writes that the caller must hold if it `can_hold` any. `None` if it cannot be planned. The server has a
+    /// better error for that.
     async fn plan_and_ask(
         &mut self,
-        change: &Change,
-        session: &ToolSession,
+        (change, session): (&Change, &ToolSession),
+        can_hold: bool,
         endpoint: &Endpoint,
         sink: &mut dyn Listener,
         signals: &mut Signals,
-    ) -> Result<Option<Plan>, ClientError> {
+    ) -> Result<Option<(Plan, Exposed)>, ClientError> {
         let (sql, id) = (&change.sql, statement_id(session.default_database(), &change.sql, change.dialect));
         let Ok(planned) = self.plan(endpoint, session, sql, &id).await else { return Ok(None) };
         session.refuse_settings_of_one_node(&planned.plan)?;
-        let hang = without_run::refuse_hanging_ddl(self.connector, self.settings, endpoint, &planned.plan).await?;
+        let known = (&planned.plan, self.shortcut.as_ref().map(|shortcut| &shortcut.tables));
+        let (exposed, hang) =
+            match without_run::protection_of_call(self.connector, self.settings, endpoint, known, can_hold).await? {
+                CallProtection::Hold(exposed) => (exposed, None),
+                CallProtection::Question(warning) => (Exposed::default(), Some(warning)),
+            };
         let mut question = Question::about(&id, sql);
         let shown = planned.plan.shown();
         for (code, text) in shown.statements.iter().flat_map(unprotected).chain(hang.map(|text| (CLUSTER_HANG, text))) {
@@ -75,7 +87,7 @@ impl Migration<'_> {
             return Err(error);
         }
         self.terms.accepted.extend(question.answers());
-        Ok(Some(planned.plan))
+        Ok(Some((planned.plan, exposed)))
     }
 }
 
@@ -86,7 +98,7 @@ fn unprotected(statement: &PlannedStatement) -> Vec<(&'static str, String)> {
     if statement.watches.iter().any(|watch| !watch.destroys_nothing) {
         found.push((COPIED_MEANWHILE, format!("What clients write before `{sql}` can be lost with it.")));
     }
-    let stalls = statement.decided_by.iter().any(|code| code.starts_with("stall-"));
+    let stalls = statement.decided_by.iter().any(|code| code.starts_with("stall-") && code != "stall-within-policy");
     if stalls || matches!(statement.method(), Method::Rsu | Method::ShadowTable) {
         found.push((WRITE_STALL, format!("`{sql}` stops all writes for longer than max_stall.")));
     }

@@ -1,15 +1,19 @@
 //! Sends DDL that gets no run, in its safe spelling: that of the fast path, one that fails or changes nothing, and
 //! that of a procedure.
 
+use std::collections::BTreeSet;
+
 use super::tool_session::broken_session_failure;
-use crate::cluster::{Connector, Session};
+use crate::cluster::{ClusterError, Connector, Session};
 use crate::config::Settings;
 use crate::endpoint::{Change, Endpoint, Reply};
 use crate::engine::apply::context::tool_request::ClientSession;
 use crate::engine::apply::safeguard::speller::{NotDone, Request, Speller};
+use crate::engine::apply::safeguard::write_hold::{Exposed, WriteHold};
 use crate::failure::Failure;
-use crate::ordering::{CLUSTER_HANG, Form, long_hang_warning};
-use crate::plan::Plan;
+use crate::ordering::{CLUSTER_HANG, Form, can_hang, long_hang_warning};
+use crate::plan::{NewTables, Plan};
+use crate::sql::TableName;
 
 /// A speller for the statements of this plan.
 pub(super) fn speller(settings: &Settings, plan: &Plan) -> Speller {
@@ -28,14 +32,21 @@ pub(super) async fn send(
 ) -> Result<Result<Reply, Failure>, Failure> {
     let node = endpoint.node();
     let client = ClientSession::new(&node.name, change.backend.clone());
-    let mut next = connector.observe(node, async |observer| speller.spell_safely(observer, request).await).await;
-    loop {
-        let ordered = match next {
+    let mut ordered =
+        match connector.observe(node, async |observer| speller.spell_safely(observer, request).await).await {
             Ok(ordered) => ordered,
             Err(error) => return Ok(Err(error.into())),
         };
+    loop {
         let reply = match ordered.form() {
-            None => Some(change.backend.lock().await.ask(&ordered.sql()).await.map_err(broken_session_failure)?),
+            None => {
+                let hold = match hold_writes(connector, ordered.exposed.clone()).await {
+                    Ok(hold) => hold,
+                    Err(error) => return Ok(Err(error.into())),
+                };
+                let sent = async { change.backend.lock().await.ask(&ordered.sql()).await };
+                Some(Box::pin(hold.during(sent)).await.map_err(broken_session_failure)?)
+            }
             Some(Form::Steps { .. }) => None,
             Some(Form::Statement(_)) => match client.execute(&ordered).await {
                 Err(NotDone::Failed(error)) if error.code().is_none() => return Err(error.into()),
@@ -46,34 +57,65 @@ pub(super) async fn send(
             speller.update_graph(request, reply.error.is_none());
             return Ok(Ok(reply));
         }
-        next =
-            connector.observe(node, async |observer| speller.fall_back_to_written(observer, ordered, "").await).await;
+        ordered = speller.fall_back_to_written(ordered, "");
     }
 }
 
-/// Refuses the plan of a CALL or a block if its DDL could hang the cluster. The server runs that as it is written.
-/// DDL that lasts is a question even beside quiet tables: returns its warning.
-pub(super) async fn refuse_hanging_ddl(
+pub(super) async fn hold_writes(connector: &Connector, exposed: Exposed) -> Result<WriteHold, ClusterError> {
+    let mut hold = Box::pin(WriteHold::open(connector, connector.nodes(), exposed)).await?;
+    if let Err(error) = Box::pin(hold.lock()).await {
+        hold.close().await;
+        return Err(error);
+    }
+    Ok(hold)
+}
+
+/// What keeps the DDL of a CALL or a block from hanging the cluster. The server runs that DDL as it is written.
+pub(super) enum CallProtection {
+    Hold(Exposed),
+    /// Nothing does, for this reason.
+    Question(String),
+}
+
+/// `can_hold`: the caller sends the CALL itself. Nobody writes yet to the tables that the migration has made (`new`).
+pub(super) async fn protection_of_call(
     connector: &Connector,
     settings: &Settings,
     endpoint: &Endpoint,
-    plan: &Plan,
-) -> Result<Option<String>, Failure> {
+    (plan, new): (&Plan, Option<&NewTables>),
+    can_hold: bool,
+) -> Result<CallProtection, Failure> {
     const IN_PROCEDURE_REASON: &str = "It stands in a procedure or a block, which `schema apply` can run safely.";
     let mut speller = speller(settings, plan);
     let check = async |observer: &mut Session| {
-        let mut warning = None;
+        let (mut exposed, mut written, mut before) = (BTreeSet::new(), BTreeSet::new(), None);
         for statement in &plan.statements {
             let request = Request::of_migration(&statement.source.sql, &statement.source);
             let ordered = speller.spell_safely(observer, request).await?;
-            if let Some(table) = ordered.exposed_table().filter(|_| statement.outlasts_quiet_time()) {
-                warning.get_or_insert_with(|| long_hang_warning(table));
-            } else {
-                speller.fall_back_to_written(observer, ordered, IN_PROCEDURE_REASON).await?;
+            if let Some(table) = ordered.unordered().first().filter(|_| statement.outlasts_quiet_time()) {
+                return Ok(CallProtection::Question(long_hang_warning(table)));
             }
-            speller.update_graph(request, true);
+            exposed.extend(ordered.unordered().iter().cloned());
+            if can_hang(statement.effect.kind) {
+                let graph = speller.graph(observer).await?;
+                before.get_or_insert_with(|| graph.table_names().clone());
+            }
+            written.extend(speller.update_graph(request, true));
         }
-        Ok(warning)
+        let Some(before) = before else { return Ok(CallProtection::Hold(Exposed::default())) };
+        exposed.retain(|table| before.contains(table) && !new.is_some_and(|new| new.contains(table)));
+        let graph = speller.graph(observer).await?;
+        let row_changes = plan.statements.iter().filter(|it| it.rows().is_some());
+        let targets = row_changes
+            .flat_map(|it| it.effect.names.iter().chain(&it.effect.tables))
+            .map(|table| graph.server.fold(table.clone()));
+        written.extend(graph.written_with(targets.collect()));
+        // The procedure itself would wait for a hold on a table that it changes.
+        if let Some(table) = exposed.iter().find(|table| !can_hold || written.contains(*table)) {
+            return Ok(CallProtection::Question(long_hang_warning(table)));
+        }
+        let tables: Vec<TableName> = if speller.accepts_hang { Vec::new() } else { exposed.into_iter().collect() };
+        Ok(CallProtection::Hold(Exposed { tables, why: IN_PROCEDURE_REASON.to_owned() }))
     };
     Ok(connector.observe(endpoint.node(), check).await?)
 }

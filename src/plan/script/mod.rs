@@ -6,7 +6,7 @@
 //! drop of a table that an earlier run keeps. A run can differ from it without a mark:
 //!
 //! - It repeats a statement that finds its table in use.
-//! - It sends the user's own text where the server rejects the safe form, and nobody writes to a connected table.
+//! - It sends the user's own text where the server rejects the safe form, and holds the writes to the connected tables.
 //! - An account that may not run DDL on one node makes triggers in TOI.
 //! - A trigger that is older than its database's collation is moved between two ALTER DATABASE.
 //! - In a moved trigger, the script puts the names of databases in backticks.

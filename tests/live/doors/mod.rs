@@ -1,5 +1,6 @@
 //! The sender of DDL: a safe spelling does what the written statement does, and a statement without one asks first.
 
+mod hold;
 mod keys;
 pub mod log_readers;
 mod quiet;
@@ -27,6 +28,7 @@ pub fn tests() -> Vec<Test> {
         test!(Quick, a_lock_on_a_connected_table_is_waited_for),
         test!(Full, without_an_eviction_a_node_is_drained_for_a_trigger),
     ];
+    tests.extend(hold::tests());
     tests.extend(keys::tests());
     tests.extend(log_readers::tests());
     tests.extend(quiet::tests());
@@ -189,15 +191,17 @@ async fn without_a_safe_spelling_the_run_asks() -> Outcome {
     with_tables(&sandbox, "door_asks").await;
     node.execute("ALTER TABLE door_asks.`лист` ADD SYSTEM VERSIONING").await?;
     let clients = Clients::start(&sandbox, "door_asks").await;
-    // The plan knows of the first. The second shows only when its spelling is rehearsed.
-    for sql in ["ALTER TABLE log TRUNCATE PARTITION a", "ALTER TABLE `лист` ADD INDEX (n)"] {
-        let ran = apply(&sandbox, "door_asks", sql, &[]).expect_code(3);
-        let said = ran.stdout + &ran.stderr;
-        assert!(said.contains("--accept cluster-hang"), "{said}");
-    }
-    // The server sends the DDL of a procedure that a tool calls, so it cannot be spelled differently.
-    node.execute("CREATE PROCEDURE door_asks.p() CREATE INDEX by_n ON log (n)").await?;
-    for sql in ["CALL p()", "BEGIN // CALL p()", "IF 1 THEN CREATE INDEX by_n ON log (n); END IF"] {
+    let ran = apply(&sandbox, "door_asks", "ALTER TABLE log TRUNCATE PARTITION a", &[]).expect_code(3);
+    let said = ran.stdout + &ran.stderr;
+    assert!(said.contains("--accept cluster-hang"), "{said}");
+    // That this has no safe form shows only when its spelling is rehearsed. The run then holds the clients.
+    apply(&sandbox, "door_asks", "ALTER TABLE `лист` ADD INDEX (n)", &[]).expect_code(0);
+    // The server sends the DDL of a procedure that a tool calls, so it cannot be spelled differently. Nor can the clients be
+    // held for a procedure that writes to their table, or for one that the endpoint only relays.
+    let procedures = "CREATE PROCEDURE p() CREATE INDEX by_n ON log (n);
+        CREATE PROCEDURE writes() BEGIN CALL p(); UPDATE top SET n = 0 WHERE id = 2; END";
+    node.execute_in("door_asks", procedures).await?;
+    for sql in ["CALL writes()", "BEGIN // CALL p()", "IF 1 THEN CREATE INDEX by_n ON log (n); END IF"] {
         let mut migrate = program();
         migrate.arg("--config").arg(sandbox.schema_toml()).env("MYSQL_HOME", node.client_home());
         migrate.args(["migrate", "--yes", "--forget", "--", "mariadb", "-h{host}", "-P{port}", "--delimiter=//"]);

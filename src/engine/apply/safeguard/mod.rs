@@ -10,3 +10,4 @@ pub(crate) mod send_error;
 pub(crate) mod sender_state;
 pub(crate) mod speller;
 pub(crate) mod upkeep;
+pub(crate) mod write_hold;

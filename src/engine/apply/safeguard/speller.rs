@@ -5,13 +5,14 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::cluster::facts::{find_table_being_written, table_graph};
+use super::write_hold::Exposed;
+use crate::cluster::facts::table_graph;
 use crate::cluster::{ClusterError, Outcome, Session, quote_name};
 use crate::ddl::ast::Kind;
 use crate::ddl::model::Column;
 use crate::ddl::parse;
 use crate::engine::shadow_table::surroundings::exact_definition;
-use crate::ordering::{Ddl, DdlFootprint, Form, NodeDdl, Spelling, TableGraph, Trial, can_hang, hang_warning};
+use crate::ordering::{Ddl, DdlFootprint, Form, NodeDdl, Spelling, TableGraph, Trial, can_hang};
 use crate::plan::{Route, StatementSource};
 use crate::server_error;
 use crate::sql::{Dialect, TableName, dialect_after};
@@ -59,12 +60,14 @@ pub(crate) struct Ordered {
     unordered: BTreeSet<TableName>,
     /// What is sent in the place of `written`.
     spelling: Option<Spelling>,
+    /// The writes that must be held while it runs, because it has no spelling.
+    pub(crate) exposed: Exposed,
 }
 
 impl Ordered {
-    /// A connected table whose writes could hang the cluster, if the statement is sent as it is written.
-    pub(crate) fn exposed_table(&self) -> Option<&TableName> {
-        self.unordered.first()
+    /// The connected tables whose writes could hang the cluster, if the statement is sent as it is written.
+    pub(crate) fn unordered(&self) -> &BTreeSet<TableName> {
+        &self.unordered
     }
 
     pub(crate) fn sql(&self) -> String {
@@ -163,16 +166,19 @@ impl Speller {
         &self.home
     }
 
-    /// The statement in a form that cannot hang the cluster, nor leave its nodes with different rows.
-    ///
-    /// # Errors
-    /// [`ClusterError::WouldHang`] if there is none, and clients write to a connected table.
+    /// The statement in a form that cannot hang the cluster, nor leave its nodes with different rows. If there is none, it is
+    /// the written statement, whose sender must hold the writes to its exposed tables.
     pub(crate) async fn spell_safely(
         &mut self,
         observer: &mut Session,
         request: Request<'_>,
     ) -> Result<Ordered, ClusterError> {
-        let mut ordered = Ordered { written: request.sql.to_owned(), unordered: BTreeSet::new(), spelling: None };
+        let mut ordered = Ordered {
+            written: request.sql.to_owned(),
+            unordered: BTreeSet::new(),
+            spelling: None,
+            exposed: Exposed::default(),
+        };
         let kind = parse(request.sql, Dialect::new(observer.version()?)).kind;
         if !can_hang(kind) {
             return Ok(ordered);
@@ -195,11 +201,11 @@ impl Speller {
         }
         note_rounded_defaults(observer, &mut ddl).await?;
         let Some(spelling) = graph.spelling(&ddl, &ordered.unordered, request.is_own) else {
-            return self.fall_back_to_written(observer, ordered, "").await;
+            return Ok(self.fall_back_to_written(ordered, ""));
         };
         match self.rehearse(observer, &spelling.trials).await? {
             Ok(()) => Ok(Ordered { spelling: Some(spelling), ..ordered }),
-            Err(why) => self.fall_back_to_written(observer, ordered, &why).await,
+            Err(why) => Ok(self.fall_back_to_written(ordered, &why)),
         }
     }
 
@@ -241,23 +247,18 @@ impl Speller {
         if self.rehearse(observer, &spelling.trials).await?.is_err() {
             return Ok(None);
         }
-        Ok(Some(Ordered { written: request.sql.to_owned(), unordered, spelling: Some(spelling) }))
+        Ok(Some(Ordered {
+            written: request.sql.to_owned(),
+            unordered,
+            spelling: Some(spelling),
+            exposed: Exposed::default(),
+        }))
     }
 
-    /// Gives up the safe spelling, for the reason `why`. That is allowed while no connected table is being written.
-    pub(crate) async fn fall_back_to_written(
-        &self,
-        observer: &mut Session,
-        ordered: Ordered,
-        why: &str,
-    ) -> Result<Ordered, ClusterError> {
-        if !self.accepts_hang
-            && let Some(table) = find_table_being_written(observer, &ordered.unordered).await?
-        {
-            let why = if why.is_empty() { String::new() } else { format!(" Its safe form cannot be used. {why}") };
-            return Err(ClusterError::WouldHang(format!("The statement was not sent. {}{why}", hang_warning(&table))));
-        }
-        Ok(Ordered { spelling: None, ..ordered })
+    /// Gives up the safe spelling, for the reason `why`.
+    pub(crate) fn fall_back_to_written(&self, ordered: Ordered, why: &str) -> Ordered {
+        let tables = if self.accepts_hang { Vec::new() } else { ordered.unordered.iter().cloned().collect() };
+        Ordered { spelling: None, exposed: Exposed { tables, why: why.to_owned() }, ..ordered }
     }
 
     /// The other tables that a statement locks or names.

@@ -8,7 +8,7 @@ use futures_util::future::LocalBoxFuture;
 use super::toi_statement::ToiStatement;
 use super::{Sender, binlog};
 use crate::cluster::ClusterError;
-use crate::cluster::facts::{Tables, tables};
+use crate::cluster::facts::{Tables, find_table_being_written, tables};
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::safeguard::speller::{Ordered, Request};
 use crate::engine::runtime::replicas::filters::{Filtering, filtering_against_rename};
@@ -53,9 +53,14 @@ pub(crate) async fn avoid_swap_for_replicas(
     let Some(filtering) = filtering_against_rename(&nodes.connector, named, &table).await else { return Ok(ordered) };
     let (speller, observer) = nodes.speller().await?;
     match filtering {
-        Filtering::Seen(why) => speller.fall_back_to_written(observer, ordered, &why).await,
-        // Most replicas have no filter, and a hang is worse than a stopped one. The plan has warned.
-        Filtering::Possible => Ok(speller.fall_back_to_written(observer, ordered.clone(), "").await.unwrap_or(ordered)),
+        Filtering::Seen(why) => Ok(speller.fall_back_to_written(ordered, &why)),
+        // Most replicas have no filter, and tables that are being written may never be free for a hold. The plan has warned.
+        Filtering::Possible
+            if !speller.accepts_hang && find_table_being_written(observer, ordered.unordered()).await?.is_some() =>
+        {
+            Ok(ordered)
+        }
+        Filtering::Possible => Ok(speller.fall_back_to_written(ordered, "")),
     }
 }
 

@@ -18,7 +18,7 @@
 //! | 3 | blockers | blockers |
 //! | 4 | the procedure cache; replication; the purge pause | a bounded wait |
 //! | 5 | the lease; a quiet moment, or a bounded wait; else blockers again | the purge pause; an eviction, up to five times |
-//! | 6 | the caller's last check, the fences, a signal | |
+//! | 6 | without a safe spelling, a hold on the connected tables; the caller's last check, the fences, a signal | |
 //! | 7 | the statement; the other nodes | the IST barrier |
 //!
 //! A list stops at the first way that gets its table. The bounded wait and the eviction do all of a node's statements under one
@@ -86,6 +86,7 @@
 //! |---|---|
 //! | a transaction: a chunk's rows, a roll's metadata lock | `idle_transaction_timeout` of 10 s, in every session |
 //! | table locks | `LockingSession`, which sets an idle limit with each lock. Other sessions of a run refuse LOCK TABLES. |
+//! | a hold on connected tables, the gate for streaming clients | `LockingSession`: 10 s after its last look |
 //! | a fence, the purge pause | `RenewedLocks`: 10 s after the last renewal |
 //! | a session that is about to send DDL | 8 s, beginning within a second of a heartbeat |
 //!

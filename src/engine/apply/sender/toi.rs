@@ -14,6 +14,7 @@ use crate::cluster::ClusterError;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::safeguard::send_error::SendError;
 use crate::engine::apply::safeguard::speller::{NotDone, Ordered, Request};
+use crate::engine::apply::safeguard::write_hold::WriteHold;
 use crate::event::Event;
 use crate::ordering::{DdlFootprint, Form};
 use crate::plan::WRITE_STALL;
@@ -51,8 +52,7 @@ impl Sender<'_, '_> {
                 Some(via) => via,
                 None if statement.must_rename => return Err(write_stall_refusal(statement.number, &why_not)),
                 None => {
-                    let (speller, observer) = self.nodes().speller().await?;
-                    ordered = speller.fall_back_to_written(observer, ordered, &why_not).await?;
+                    ordered = self.nodes().speller.fall_back_to_written(ordered, &why_not);
                     statement.via.clone()
                 }
             };
@@ -64,6 +64,10 @@ impl Sender<'_, '_> {
             }
             let (speller, observer) = self.nodes().speller().await?;
             let (locked, footprint) = speller.tables_and_footprint(observer, request, &ordered).await?;
+            // A quiet moment's lock for writing would keep the hold from its table.
+            let is_held = |table: &TableName| ordered.exposed.tables.contains(table);
+            let skips_moment = footprint.as_ref().is_some_and(|it| it.write_locked_tables().any(is_held));
+            let footprint = if skips_moment { None } else { footprint };
 
             self.outwait_blockers(&locked).await?;
             if !locked.is_empty() {
@@ -73,9 +77,16 @@ impl Sender<'_, '_> {
                 Box::pin(self.nodes().stop_replication(None)).await?;
             }
             self.pause_purge().await;
+            let Nodes { connector, all, .. } = self.nodes();
+            let mut hold = Box::pin(WriteHold::open(connector, all, ordered.exposed.clone())).await?;
             let (session, mut moment) =
                 self.open_session_and_lock(statement.number, &via, &locked, footprint.as_ref()).await?;
-            if let Err(objection) = self.last_checks(statement, moment.as_mut()).await {
+            let checked = match Box::pin(hold.lock()).await {
+                Ok(()) => self.last_checks(statement, moment.as_mut()).await,
+                Err(error) => Err(error.into()),
+            };
+            if let Err(objection) = checked {
+                hold.close().await;
                 moment.unwrap_or_default().close().await;
                 self.put_back(session).await;
                 return Err(objection);
@@ -85,10 +96,10 @@ impl Sender<'_, '_> {
             if statement.is_decisive && announced.replace(sql.clone()).as_ref() != Some(&sql) {
                 self.report(Event::ToiSent { node: session.node().to_owned(), statement: statement.number, sql });
             }
-            let (started, aborts_clients) = (Instant::now(), moment.is_none());
+            let (started, aborts_clients) = (Instant::now(), moment.is_none() || skips_moment);
             let answered =
                 moment.unwrap_or_default().hold_locks_during(self.execute(statement.number, session, &ordered));
-            let outcome = match Box::pin(answered).await {
+            let outcome = match Box::pin(hold.during(Box::pin(answered))).await {
                 Ok(()) => Ok(()),
                 Err(NotDone::Failed(error)) => Err(error),
                 Err(NotDone::WrongSession(why)) => {
