@@ -122,12 +122,14 @@ impl Keeper {
                 (true, false) => {
                     // An applier may have aborted the client since the list was read.
                     let close = format!(
-                        "BEGIN NOT ATOMIC DECLARE EXIT HANDLER FOR {} BEGIN END; IF EXISTS (SELECT 1 FROM \
-                         information_schema.processlist WHERE id = {thread} AND {waits}) THEN KILL CONNECTION {thread}; \
-                         SELECT 1; END IF; END",
-                        server_error::NO_SUCH_THREAD
+                        "IF EXISTS (SELECT 1 FROM information_schema.processlist WHERE id = {thread} AND {waits}) THEN \
+                         KILL CONNECTION {thread}; SELECT 1; END IF"
                     );
-                    closed.fetch_add(usize::from(!session.query(&close).await?.is_empty()), Ordering::Relaxed);
+                    let is_closed = match session.query(&close).await {
+                        Err(error) if error.code() == Some(server_error::NO_SUCH_THREAD) => false,
+                        answer => !answer?.is_empty(),
+                    };
+                    closed.fetch_add(usize::from(is_closed), Ordering::Relaxed);
                 }
             }
         }
