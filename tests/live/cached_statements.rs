@@ -25,7 +25,7 @@ pub fn tests() -> Vec<Test> {
         test!(Quick, a_running_procedure_passes_no_watch_and_no_mirror),
         test!(Quick, a_running_procedure_skips_no_trigger_at_the_swap),
         test!(Quick, a_broken_instance_is_reloaded_and_leaves_no_statement_stale),
-        test!(Full, a_stale_procedure_is_loaded_anew_and_keeps_its_connection),
+        test!(Long, a_stale_procedure_is_loaded_anew_and_keeps_its_connection),
         test!(Full, a_table_that_our_triggers_wrote_goes_with_a_key_for_their_table),
         test!(Quick, a_table_stays_connected_after_its_trigger_or_cascade_has_gone),
         test!(Full, a_stopped_run_and_a_kept_table_get_safe_triggers),
