@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::journal::Journal;
 use super::{ClusterError, quote_text};
 use crate::run::RunState;
-use crate::sql::secrets;
+use crate::sql::{Values, secrets};
 
 impl Journal {
     /// Makes the table where it is missing.
@@ -61,7 +61,7 @@ impl Journal {
         };
         let Some(row) = rows.first() else { return Ok((RunState::Unknown, None)) };
         let body: Option<String> = row.get("body")?;
-        Ok((super::journal::known_word(row.get("state")?)?, body.and_then(|body| serde_json::from_str(&body).ok())))
+        Ok((super::journal::known_word(row.get("state")?)?, body.and_then(|body| shown(&body))))
     }
 
     /// Whether a run has ended, and has not yet written the last part of its record.
@@ -88,7 +88,7 @@ impl Journal {
         };
         let parts = rows.iter().map(|row| Ok((row.get("seq")?, row.get::<String>("body")?)));
         let parts = parts.collect::<Result<Vec<_>, ClusterError>>()?;
-        let read = |text: &str| T::deserialize(&serde_json::from_str::<Value>(text).ok()?).ok();
+        let read = |text: &str| T::deserialize(&shown(text)?).ok();
         Ok(parts.into_iter().filter_map(|(seq, text)| Some((seq, read(&text)?))).collect())
     }
 
@@ -103,8 +103,15 @@ impl Journal {
         rows.iter()
             .map(|row| {
                 let body: String = row.get("body")?;
-                Ok((row.get("at")?, row.get("step")?, serde_json::from_str(&body).unwrap_or(Value::Null)))
+                Ok((row.get("at")?, row.get("step")?, shown(&body).unwrap_or(Value::Null)))
             })
             .collect()
     }
+}
+
+/// Reads a part of a record. Earlier releases have stored the values of statements there.
+fn shown(body: &str) -> Option<Value> {
+    let mut body = serde_json::from_str(body).ok()?;
+    Values::default().mask(&mut body);
+    Some(body)
 }

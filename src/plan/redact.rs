@@ -81,8 +81,10 @@ impl Plan {
 
     /// Collects the secrets of a plan that was stored, or whose statements came out of calls and prepared texts.
     pub(crate) fn collect_secrets(&self) {
-        for StatementSource { sql, session, steps, .. } in self.statements.iter().map(|statement| &statement.source) {
-            session.iter().chain(steps.iter().map(|step| &step.sql)).chain([sql]).for_each(|sql| secrets::collect(sql));
+        // Backwards, because only a later statement shows that a variable holds a secret.
+        for StatementSource { sql, written, session, steps, .. } in self.statements.iter().rev().map(|it| &it.source) {
+            let texts = session.iter().chain(steps.iter().map(|step| &step.sql)).chain(written).chain([sql]);
+            texts.rev().for_each(|sql| secrets::collect(sql));
         }
         let tables = self.statements.iter().flat_map(|it| it.effect.names.iter().chain(&it.effect.tables));
         let names = tables.flat_map(|name| [&name.database, &name.table]).chain(&self.nodes);

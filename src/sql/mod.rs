@@ -61,6 +61,7 @@ pub use position::{LineIndex, Position};
 pub(crate) use quote::{hex_text, leading_name, quote_account};
 pub use quote::{quote_name, quote_text};
 pub use secret::first_words;
+pub(crate) use secret::values::Values;
 pub(crate) use secret::{
     for_digest, has_literal, has_secret_keyword, is_secret_variable_name, is_withheld, known as secrets,
     mask_keeping_length, may_hold_secret, names_secret, span_of_strings, without_secrets, without_strings,

@@ -90,6 +90,7 @@ pub fn plan(sandbox: &Sandbox, method: Method, steps: &[Step<'_>]) -> Plan {
         rates: None,
         basis: None,
         sent: None,
+        sent_digest: None,
         rolls_back: false,
         reverts: None,
     }

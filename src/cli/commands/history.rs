@@ -12,14 +12,15 @@ use crate::cluster::journal::{ENCLOSING_RUN_FIELD, Journal, RunRow};
 use crate::config::ConnectionArgs;
 use crate::engine::migrate::{Journalled, statements_of};
 use crate::engine::open_run;
+use crate::engine::runtime::finished_run::without_values;
 use crate::engine::runtime::past_runs::results;
 use crate::failure::{ExitCode, Failure};
 use crate::plan::files::footprint::RunFootprint;
 use crate::plan::{Pass, Plan};
 use crate::report;
 use crate::report::run::{NodeSeconds, PastRun, PastStatement, ToolStatement};
-use crate::report::track::Chunk;
 use crate::run::{RunKind, RunState, RunSummary, StatementResult, StatementState};
+use crate::sql::Values;
 
 /// Past runs, from the cluster's own journal, newest first.
 #[derive(Debug, clap::Args)]
@@ -80,12 +81,12 @@ async fn history(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     let (mut shown, mut scripts) = (Vec::new(), Vec::new());
     for run in &runs {
         if args.format == Format::Sql {
-            let parts = journal.track(&run.id, 0).await?.into_iter();
-            let chunks: Vec<Chunk> = parts.map(|(_, chunk)| chunk).collect();
+            let chunks = super::report::chunks_of(&mut journal, &run.id, &Values::of(&run.plan)).await?;
             scripts.push(report::script::sent_script(&run.id, &chunks));
             continue;
         }
-        shown.push(past_run(run, &results(&mut journal, run).await?, reverts.remove(&run.id)));
+        let (run, _) = without_values(run.clone());
+        shown.push(past_run(&run, &results(&mut journal, &run).await?, reverts.remove(&run.id)));
     }
     let statements = match &runs[..] {
         [run] if run.kind == RunKind::Migrate && args.format == Format::Human => {
@@ -112,10 +113,11 @@ async fn tool_statements(journal: &mut Journal, command: &str) -> Result<Vec<Too
     for statement in statements_of(journal, command).await? {
         let (plan, run) = match statement {
             Journalled::Sent(plan) => (*plan, None),
-            Journalled::Run(run) => match Plan::deserialize(&run.plan) {
-                Ok(plan) => (plan, Some(past_run(&run, &results(journal, &run).await?, None))),
-                Err(_) => continue,
-            },
+            Journalled::Run(run) => {
+                let (run, _) = without_values(*run);
+                let Ok(plan) = Plan::deserialize(&run.plan) else { continue };
+                (plan, Some(past_run(&run, &results(journal, &run).await?, None)))
+            }
         };
         let sql = plan.sent.as_ref().filter(|_| !plan.rolls_back).or(plan.statements.last().map(|it| &it.source.sql));
         all.push(ToolStatement { sql: sql.cloned().unwrap_or_default(), method: plan.main_method(), run });

@@ -9,10 +9,12 @@ use crate::cluster::Connector;
 use crate::cluster::journal::{Journal, RunRow};
 use crate::config::{ConnectionArgs, Settings};
 use crate::engine;
+use crate::engine::runtime::finished_run::without_values;
 use crate::failure::{ExitCode, Failure};
 use crate::report::page::{Story, notes_of_steps, page};
 use crate::report::track::Chunk;
 use crate::run::{RunKind, RunState};
+use crate::sql::Values;
 
 /// One self-contained HTML page for a run.
 ///
@@ -56,6 +58,15 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     })
 }
 
+/// The record of a run, without its `values`.
+pub(super) async fn chunks_of(journal: &mut Journal, run: &str, values: &Values) -> Result<Vec<Chunk>, Failure> {
+    let shown = |(_, mut part): (u64, serde_json::Value)| {
+        values.mask(&mut part);
+        serde_json::from_value(part).ok()
+    };
+    Ok(journal.track(run, 0).await?.into_iter().filter_map(shown).collect())
+}
+
 /// What the journal knows of a run; of the newest one when none is named.
 pub(crate) async fn story(connector: &Connector, settings: &Settings, run: Option<&str>) -> Result<Story, Failure> {
     let mut journal = Journal::new(connector.clone(), &settings.journal.database);
@@ -73,8 +84,8 @@ pub(crate) async fn story(connector: &Connector, settings: &Settings, run: Optio
     let Some(row) = found else {
         return Err(Failure::usage("There is no run in the journal yet.").next("schema history"));
     };
-    let parts = journal.track(&row.id, 0).await?;
-    let chunks: Vec<Chunk> = parts.into_iter().map(|(_, chunk)| chunk).collect();
+    let (row, values) = without_values(row);
+    let chunks = chunks_of(&mut journal, &row.id, &values).await?;
     let notes = if chunks.iter().all(|chunk| chunk.notes.is_empty()) {
         notes_of_steps(&journal.steps(&row.id).await?, &row.node_names())
     } else {

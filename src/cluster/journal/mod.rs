@@ -20,6 +20,7 @@ mod nested_runs;
 mod overtaking;
 mod replication;
 mod requests;
+mod rewriting;
 mod runs;
 mod tables;
 
@@ -33,6 +34,7 @@ pub use holding::Taken;
 pub(crate) use nested_runs::ENCLOSING_RUN_FIELD;
 pub(crate) use overtaking::Passed;
 pub(crate) use requests::Heard;
+pub(crate) use rewriting::SAVED_SESSION_TABLE;
 pub use runs::{JournalEntry, RunRow};
 use serde::de::DeserializeOwned;
 

@@ -11,9 +11,10 @@ use crate::ddl::ast::{Class, Kind};
 use crate::dml::{Change, Clauses, SessionUse, Verb};
 use crate::endpoint::backend::Reply;
 use crate::endpoint::classify::Intent;
-use crate::endpoint::run_once::{Answer, Doubt, MemoryIndex, Ran, Verdict, Write};
+use crate::endpoint::run_once::{Answer, Doubt, MemoryIndex, Ran, Target, Verdict, Write};
 use crate::endpoint::transaction::End;
 use crate::endpoint::{Repetition, Request, Trial, Waiting, digest, parsed};
+use crate::migration::is_framework_table;
 use crate::server_error;
 use crate::sql::{self, Dialect, TokenKind, has_secret_keyword};
 
@@ -63,14 +64,19 @@ impl Client {
     /// Whether row changes are still looked at one by one. None may pass unseen while rows could be changed twice.
     fn looks_at_writes(&self) -> bool {
         let run_once = self.shared.run_once();
-        self.writes.count < MAX_RECORDED_WRITES || !run_once.stranded.is_empty() || run_once.skips_other_values()
+        self.writes.count < MAX_RECORDED_WRITES || !run_once.stranded.is_empty() || run_once.awaits_any_write()
     }
 
     /// Notes what a statement reads and writes.
     pub(super) fn follow_writes(&mut self, text: &str, asked: &Intent) {
         match asked {
             Intent::Rows | Intent::Bulk(_) | Intent::Call => {
-                let write = Write { tables: changed_tables(text, self.dialect), ..Write::default() };
+                let mut write = Write { tables: changed_tables(text, self.dialect), ..Write::default() };
+                if self.writes.count >= MAX_RECORDED_WRITES {
+                    let change = parsed::change(text, self.dialect);
+                    write.reads_rows = change.is_none_or(|change| reads_rows(text, &change, self.dialect));
+                    write.doubt = Some(Doubt::Unrecorded);
+                }
                 if self.transaction.writes.last() != Some(&write) {
                     self.transaction.writes.push(write);
                 }
@@ -111,12 +117,9 @@ impl Client {
         let tables = Vec::from_iter(changed.iter().map(|(_, table)| table.to_lowercase()));
         let reads_rows = change.as_ref().is_none_or(|change| reads_rows(&inner, change, self.dialect));
         let verdict = self.shared.run_once().verdict_on_write(&database, &digest, &tables, reads_rows);
-        let doubt = match () {
-            () if self.writes.count == MAX_RECORDED_WRITES => Some(Doubt::LastRecorded),
-            () if sets_variables(&inner, asked, self.dialect) => Some(Doubt::NeedsResult),
-            () => None,
-        };
-        let write = Write { database, tables, digest: Some(digest), reads_rows, doubt, ..Write::default() };
+        let doubt = sets_variables(&inner, asked, self.dialect).then_some(Doubt::NeedsResult);
+        let target = Some(Target::of_change(&inner, change.as_ref(), self.dialect, &database));
+        let write = Write { database, tables, target, digest: Some(digest), reads_rows, doubt, ..Write::default() };
         Ok(Some(Expected { write, text: inner, verdict, after: self.transaction.writes.len() }))
     }
 
@@ -134,9 +137,7 @@ impl Client {
             // The journal knows a statement that the engine has run by its text alone.
             let of_text = digest(bound, self.dialect, &[]);
             let verdict = self.shared.run_once().verdict(&expected.write.database, &of_text);
-            if matches!(expected.verdict, Verdict::New | Verdict::InDoubt(_, Doubt::OtherValues))
-                && verdict != Verdict::New
-            {
+            if expected.verdict.is_of_new_text() && verdict != Verdict::New {
                 (expected.write.digest, expected.verdict) = (Some(of_text), verdict);
             }
             Expected { text: bound.to_owned(), ..expected }
@@ -181,15 +182,16 @@ impl Client {
         self.answer_again(write, place).await.map(Some)
     }
 
-    /// Has the journal note what the next statement commits, so that a kill at that moment leaves a doubt and not a gap. Writes of
-    /// constants go without, because loops over rows consist of them.
+    /// Has the journal note what the next statement commits, so that a kill at that moment leaves a doubt and not a gap. The tool
+    /// itself sees what has become of a write to its version table.
     pub(super) async fn journal_commit_intent(&mut self, expected: Option<&Expected>, asked: &Intent) {
         let commits = match asked {
             Intent::Commit | Intent::Begin | Intent::Change(_) => self.transaction.writes.clone(),
             _ if self.backend.lock().await.autocommits() => Vec::from_iter(expected.map(|it| it.write.clone())),
             _ => return,
         };
-        if commits.iter().any(|write| write.reads_rows) {
+        let is_bookkeeping = |write: &Write| !write.reads_rows && write.tables.iter().all(|it| is_framework_table(it));
+        if commits.iter().any(|write| write.digest.is_some() && !is_bookkeeping(write)) {
             self.tell_engine(|waiting| Request::Commits(commits, waiting)).await;
         }
     }

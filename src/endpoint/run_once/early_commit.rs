@@ -7,7 +7,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::dml::{self, Verb};
+use crate::dml::{self, Change, Verb};
 use crate::sql::{Dialect, TableName, quote_name};
 
 /// A statement whose chunks have committed before the tool's transaction.
@@ -59,20 +59,40 @@ pub struct Target {
 impl Target {
     /// `None` for a statement that only adds the rows that it lists.
     pub(crate) fn of(sql: &str, dialect: Dialect, database: &str) -> Option<Self> {
-        let mut target = Self { database: database.to_owned(), ..Self::default() };
-        let Some(change) = dml::change(sql, dialect) else { return Some(target) };
+        let Some(change) = dml::change(sql, dialect) else { return Some(Self::whole_rows(database, [])) };
         let columns = dml::updated_columns(change.verb, sql, dialect);
         if change.lists && change.verb != Verb::Replace && columns.is_none() {
             return None;
         }
-        if change.verb == Verb::Update || change.lists {
+        let mut target = Self::of_change(sql, Some(&change), dialect, database);
+        if change.lists {
             target.columns = columns.unwrap_or_default();
         }
-        for (home, table) in &change.changed {
-            let home = home.as_deref().unwrap_or(database);
-            target.tables.push(TableName::new(home.to_lowercase(), table.to_lowercase()));
-        }
         Some(target)
+    }
+
+    /// All that a statement writes, with the rows that it adds. `change` is the parsed `sql`, unless that is a CALL or the like.
+    pub(crate) fn of_change(sql: &str, change: Option<&Change>, dialect: Dialect, database: &str) -> Self {
+        let names = change.iter().flat_map(|change| &change.changed);
+        let tables = names.map(|(home, table)| TableName::new(home.as_deref().unwrap_or(database), table));
+        let mut target = Self::whole_rows(database, tables);
+        if change.is_some_and(|change| change.verb == Verb::Update) {
+            target.columns = dml::updated_columns(Verb::Update, sql, dialect).unwrap_or_default();
+        }
+        target
+    }
+
+    pub(crate) fn whole_rows(database: &str, tables: impl IntoIterator<Item = TableName>) -> Self {
+        let lower = |name: TableName| TableName::new(name.database.to_lowercase(), name.table.to_lowercase());
+        Self { database: database.to_owned(), tables: tables.into_iter().map(lower).collect(), columns: Vec::new() }
+    }
+
+    pub(crate) fn tables(&self) -> &[TableName] {
+        &self.tables
+    }
+
+    pub(crate) fn columns(&self) -> &[String] {
+        &self.columns
     }
 
     /// Whether both may write the same column.

@@ -1,8 +1,12 @@
 //! What a command has completed before it was refused or killed, as the journal gives it back.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+
+use super::Target;
+use crate::sql::TableName;
 
 /// A row change that passed through the endpoint.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -12,6 +16,9 @@ pub struct Write {
     pub database: String,
     /// The tables that it changes, in lower case. Empty where they are unknown.
     pub tables: Vec<String>,
+    /// Where its rows are. `None` for a write without a digest, and for those of earlier releases.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub target: Option<Target>,
     /// Identifies the statement and its values. `None` for a write that cannot be recognised when it comes again.
     pub digest: Option<String>,
     /// The row count of its answer.
@@ -45,8 +52,14 @@ pub enum Doubt {
     NeedsResult,
     /// The program was killed while it committed.
     Unconfirmed,
-    /// It is the last of its session that was recorded.
+    /// It is the last of its session that was recorded. Only earlier releases have stored this.
     LastRecorded,
+    /// It stands for any number of row changes of its tables, which were too many to record.
+    Unrecorded,
+    /// What it has written must be compared with its checksum. The question is asked only if that differs.
+    RowsChanged,
+    /// What it has written has no checksum.
+    RowsUnseen,
     /// It has not come again, but a new row change of its table has.
     OtherValues,
 }
@@ -54,8 +67,33 @@ pub enum Doubt {
 impl Doubt {
     /// Whether one answer holds for all statements that have this doubt.
     pub(super) fn shares_one_answer(self) -> bool {
-        matches!(self, Self::OtherCommand | Self::SchemaChanged | Self::TableRecreated | Self::OtherValues)
+        matches!(self, Self::OtherCommand | Self::SchemaChanged | Self::TableRecreated) || self.is_of_new_text()
     }
+
+    /// Whether the statement in question is not the completed one itself, and only may stand for it.
+    pub(crate) fn is_of_new_text(self) -> bool {
+        matches!(self, Self::OtherValues | Self::Unrecorded)
+    }
+}
+
+/// What the row changes of one target had written, as it was at the end of a failed start.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct RowsLeft {
+    pub(crate) target: Target,
+    /// The starts whose row changes are known to be in these rows.
+    pub(crate) runs: BTreeSet<String>,
+    pub(crate) tables: Vec<TableChecksum>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct TableChecksum {
+    pub(crate) table: TableName,
+    /// The primary key, if only some columns are covered. Empty for whole rows.
+    pub(crate) key: Vec<String>,
+    pub(crate) columns: Vec<String>,
+    /// The rows above this key are not covered.
+    pub(crate) last_key: Option<i64>,
+    pub(crate) checksum: String,
 }
 
 /// A statement that an earlier start has completed.
@@ -76,6 +114,26 @@ pub(crate) struct Completed {
     pub(crate) is_after_stop: bool,
     /// The statement was rolled back: it runs again, and the statements after it do not.
     pub(crate) undone: bool,
+    /// The newest checksum of what a row change has written.
+    pub(crate) rows_left: Option<Arc<RowsLeft>>,
+    /// This start knows that the rows still have the change, from that checksum or from a person.
+    pub(crate) is_confirmed: bool,
+}
+
+impl Completed {
+    /// The start that has run a row change, and where its rows are.
+    pub(crate) fn written(&self) -> Option<(&String, &Target)> {
+        Some((&self.run, self.write.as_ref()?.target.as_ref()?))
+    }
+
+    pub(super) fn is_unrecorded(&self) -> bool {
+        self.digest.is_none() && self.doubt == Some(Doubt::Unrecorded)
+    }
+
+    /// Whether the tool is expected to send it again.
+    pub(super) fn may_come_again(&self) -> bool {
+        (self.digest.is_some() || self.is_unrecorded()) && !self.is_after_stop
+    }
 }
 
 /// The statement at which a command has stopped.

@@ -22,7 +22,8 @@
 //! | the tool needs its result | a `CALL` that returned rows, `RETURNING`, a statement that sets variables |
 //! | `migrate` was killed while it committed | look at the rows before you answer |
 //!
-//! It also asks if a table of the pending step now gets a row change with other values.
+//! It also asks if a table of the pending step now gets a row change with other values, or has had more of them than are recorded.
+//! A pending row change is skipped only once it is *confirmed*: by the checksum of its rows, or else by a person.
 //!
 //! A schema change that the server would reject now is skipped without a question. After a cleanup by hand, the schema changes of
 //! the failed step run again if the server accepts them.
@@ -37,9 +38,10 @@ mod memory;
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 pub(crate) use early_commit::{EarlyCommit, Reset, Target};
-pub(crate) use memory::{Completed, Memory};
+pub(crate) use memory::{Completed, Memory, RowsLeft, TableChecksum};
 pub(crate) use memory::{Doubt, Stop, Write};
 use sha2::{Digest, Sha256};
 
@@ -55,6 +57,13 @@ pub(crate) enum Verdict {
     DoneIfRefused(MemoryIndex),
     /// The statement has run, and a person must say whether it runs again.
     InDoubt(MemoryIndex, Doubt),
+}
+
+impl Verdict {
+    /// Whether no completed statement has this text.
+    pub(crate) fn is_of_new_text(self) -> bool {
+        self == Self::New || matches!(self, Self::InDoubt(_, doubt) if doubt.is_of_new_text())
+    }
 }
 
 /// Where a completed statement stands among the memories of its database.
@@ -97,7 +106,8 @@ impl Queried {
     /// Whether the tool may learn from this write, at its next start, how far it has come.
     fn is_progress_note(&self, write: &Write) -> bool {
         // A write of which nothing is known, such as a CALL that was not recorded, may go to any table.
-        let is_unknown = write.tables.is_empty() && write.digest.is_none() && !self.tables.is_empty();
+        let is_unknown =
+            write.tables.is_empty() && write.digest.is_none() && write.doubt.is_none() && !self.tables.is_empty();
         is_unknown || write.tables.iter().any(|table| self.has(write, table))
     }
 }
@@ -110,7 +120,7 @@ struct Sequence {
     passed: BTreeSet<usize>,
     /// The tool has sent a new statement where a completed one, or the one that it stopped at, was expected.
     has_diverged: bool,
-    /// The answer to [`Doubt::OtherValues`].
+    /// The answer to [`Doubt::OtherValues`] or [`Doubt::Unrecorded`].
     on_other_values: Option<Answer>,
 }
 
@@ -135,7 +145,7 @@ impl Sequence {
     fn is_behind(&self, queried: &Queried) -> bool {
         let noted = self.followed_by_note(queried);
         let is_pending = |(at, one): (usize, &Completed)| {
-            one.digest.is_some() && !one.is_after_stop && !noted[at] && !Self::is_progress_note(one, queried)
+            one.may_come_again() && !noted[at] && !Self::is_progress_note(one, queried)
         };
         let mut left = self.memory.completed.iter().enumerate().filter(|(at, _)| !self.passed.contains(at));
         !self.has_diverged && left.any(is_pending)
@@ -182,7 +192,9 @@ impl Sequence {
             None if self.has_diverged => Doubt::Diverged,
             // Before a statement that only lacked consent, nothing new can come: the tool sends this one at every start.
             None if may_be_new && !stop.as_ref().is_some_and(|stop| stop.needs_consent) => Doubt::Noted,
-            None => return Some(Verdict::Done(place)),
+            None if one.write.is_none() || one.is_confirmed => return Some(Verdict::Done(place)),
+            None if one.rows_left.is_some() => Doubt::RowsChanged,
+            None => Doubt::RowsUnseen,
         };
         Some(Verdict::InDoubt(place, doubt))
     }
@@ -204,16 +216,14 @@ impl Sequence {
         let is_pending = |(at, one): &(usize, &Completed)| {
             let is_data = |write: &Write| is_alike(write) && !self.is_bookkeeping(write, queried);
             // Where each earlier row change has come again, a further one is just new.
-            let is_missing = !self.passed.contains(at) || has_run_whole && self.on_other_values.is_some();
-            one.digest.is_some()
-                && is_missing
-                && !one.undone
-                && !one.is_after_stop
-                && !noted[*at]
-                && one.write.as_ref().is_some_and(is_data)
+            let is_missing =
+                !self.passed.contains(at) || one.is_unrecorded() || has_run_whole && self.on_other_values.is_some();
+            one.may_come_again() && is_missing && !one.undone && !noted[*at] && one.write.as_ref().is_some_and(is_data)
         };
-        let place = MemoryIndex { memory, at: self.memory.completed.iter().enumerate().find(is_pending)?.0 };
+        let (at, one) = self.memory.completed.iter().enumerate().find(is_pending)?;
+        let place = MemoryIndex { memory, at };
         match self.on_other_values {
+            None if one.is_unrecorded() => Some(Verdict::InDoubt(place, Doubt::Unrecorded)),
             None => Some(Verdict::InDoubt(place, Doubt::OtherValues)),
             Some(Answer::PassOver) => Some(Verdict::Done(place)),
             Some(Answer::RunAgain) => None,
@@ -235,7 +245,17 @@ impl Sequence {
 
     /// The statements run again whenever they are sent. They still count as notes.
     fn forget(&mut self, is_meant: impl Fn(&Completed) -> bool) {
-        self.memory.completed.iter_mut().filter(|one| is_meant(one)).for_each(|one| one.digest = None);
+        for one in self.memory.completed.iter_mut().filter(|one| is_meant(one)) {
+            one.digest = None;
+            one.doubt.take_if(|doubt| *doubt == Doubt::Unrecorded);
+        }
+    }
+
+    /// The tool has noted a step. So the unrecorded row changes that it has begun to send again are over.
+    fn end_unrecorded(&mut self) {
+        for at in &self.passed {
+            self.memory.completed[*at].doubt.take_if(|doubt| *doubt == Doubt::Unrecorded);
+        }
     }
 }
 
@@ -248,6 +268,8 @@ pub(crate) struct RunOnce {
     pub(crate) progressed: BTreeSet<String>,
     /// The database and the command of each memory that this command has taken over. The engine takes them out to journal them.
     pub(crate) adopted: Vec<(String, String)>,
+    /// The run and the digest of each row change that a person has said the rows lack. The engine takes them out to journal them.
+    pub(crate) lacking: Vec<(String, String)>,
     /// How many row changes were not run again.
     pub(crate) skipped_writes: usize,
     /// The early commits whose transactions were rolled back, in this start or an earlier one.
@@ -315,7 +337,10 @@ impl RunOnce {
         let is_alike = |earlier: &Write| {
             // Stranded rows have a question of their own.
             let is_stranded = self.stranded.iter().any(|early| earlier.digest.as_ref() == Some(&early.digest));
-            earlier.reads_rows == reads_rows && !is_stranded && earlier.tables.iter().any(|it| tables.contains(it))
+            // The tables of a CALL are not known.
+            let are_many_calls = earlier.doubt == Some(Doubt::Unrecorded) && earlier.tables == tables;
+            let has_same_table = are_many_calls || earlier.tables.iter().any(|it| tables.contains(it));
+            earlier.reads_rows == reads_rows && !is_stranded && has_same_table
         };
         let mut sequences = self.sequences.get(database).into_iter().flatten().enumerate();
         let is_stop = |sequence: &Sequence| sequence.memory.stop.as_ref().is_some_and(|stop| stop.digest == digest);
@@ -327,10 +352,36 @@ impl RunOnce {
         }
     }
 
-    /// Whether row changes with other values are being skipped, however many they are.
-    pub(crate) fn skips_other_values(&self) -> bool {
-        let is_open = |it: &Sequence| it.memory.completed.iter().any(|one| one.digest.is_some());
-        self.sequences.values().flatten().any(|it| it.on_other_values == Some(Answer::PassOver) && is_open(it))
+    /// Whether row changes of any number may have to be skipped or asked about.
+    pub(crate) fn awaits_any_write(&self) -> bool {
+        self.sequences.values().flatten().any(|it| match it.on_other_values {
+            Some(Answer::PassOver) => it.memory.completed.iter().any(Completed::may_come_again),
+            Some(Answer::RunAgain) => false,
+            None => it.memory.is_own && it.memory.completed.iter().any(Completed::is_unrecorded),
+        })
+    }
+
+    /// The checksum of what a completed row change has written.
+    pub(crate) fn rows_left(&self, database: &str, place: MemoryIndex) -> Option<Arc<RowsLeft>> {
+        self.sequences.get(database)?[place.memory].memory.completed[place.at].rows_left.clone()
+    }
+
+    pub(crate) fn is_row_change(&self, database: &str, place: MemoryIndex) -> bool {
+        self.sequences.get(database).is_some_and(|all| all[place.memory].memory.completed[place.at].write.is_some())
+    }
+
+    /// Confirms the last row change of this digest, which this start has finished itself.
+    pub(crate) fn confirm(&mut self, database: &str, digest: &str) {
+        for sequence in self.sequences.get_mut(database).into_iter().flatten() {
+            let last = sequence.memory.completed.iter_mut().rfind(|one| one.digest.as_deref() == Some(digest));
+            last.into_iter().for_each(|one| one.is_confirmed = true);
+        }
+    }
+
+    /// The confirmed row changes of earlier starts, as by [`Completed::written`]. A new checksum vouches for no others.
+    pub(crate) fn confirmed(&self) -> Vec<(String, Target)> {
+        let all = self.sequences.values().flatten().flat_map(|it| &it.memory.completed).filter(|one| one.is_confirmed);
+        all.filter_map(Completed::written).map(|(run, target)| (run.clone(), target.clone())).collect()
     }
 
     fn sequence(&mut self, database: &str, place: MemoryIndex) -> Option<&mut Sequence> {
@@ -359,7 +410,7 @@ impl RunOnce {
 
     /// A statement with this verdict has run.
     pub(crate) fn note_statement_ran(&mut self, database: &str, digest: &str, verdict: Verdict, ran: Ran<'_>) {
-        let verdict = if matches!(verdict, Verdict::InDoubt(_, Doubt::OtherValues)) { Verdict::New } else { verdict };
+        let verdict = if verdict.is_of_new_text() { Verdict::New } else { verdict };
         if let Verdict::Done(place) | Verdict::DoneIfRefused(place) | Verdict::InDoubt(place, _) = verdict {
             self.skip_completed(database, place);
         }
@@ -375,6 +426,9 @@ impl RunOnce {
                 // The rows that were written to an earlier table of that name are gone.
                 let was_written = |one: &&mut Completed| one.write.is_some() && one.tables.iter().any(|it| it == table);
                 sequence.memory.completed.iter_mut().filter(was_written).for_each(|one| *one = Completed::default());
+            }
+            if is_bookkeeping && matches!(ran, Ran::Rows(_)) {
+                sequence.end_unrecorded();
             }
             let is_stop = sequence.memory.stop.as_ref().is_some_and(|stop| stop.digest == digest);
             if sequence.memory.is_own && is_new && (is_stop || !is_bookkeeping) {
@@ -413,14 +467,20 @@ impl RunOnce {
             Doubt::TableRecreated => Some(Answer::RunAgain),
             Doubt::OtherCommand | Doubt::Diverged => Some(Answer::PassOver),
             Doubt::SchemaChanged | Doubt::NeedsResult | Doubt::Unconfirmed | Doubt::LastRecorded => None,
-            Doubt::OtherValues => None,
+            Doubt::OtherValues | Doubt::Unrecorded | Doubt::RowsChanged | Doubt::RowsUnseen => None,
         }
     }
 
     /// Applies a person's answer to the other statements that have the same doubt, where it holds for them too.
     pub(crate) fn apply_answer(&mut self, database: &str, place: MemoryIndex, doubt: Doubt, answer: Answer) {
+        if matches!(doubt, Doubt::RowsChanged | Doubt::RowsUnseen) {
+            return self.apply_answer_on_rows(database, place, answer);
+        }
         let Some(sequence) = self.sequence(database, place).filter(|_| doubt.shares_one_answer()) else { return };
-        if doubt == Doubt::OtherValues {
+        if doubt.is_of_new_text() {
+            if answer == Answer::RunAgain {
+                sequence.forget(Completed::is_unrecorded);
+            }
             sequence.on_other_values = Some(answer);
             return;
         }
@@ -431,7 +491,20 @@ impl RunOnce {
                 let completed = sequence.memory.completed.iter_mut();
                 completed
                     .filter(|one| one.write.is_some() && one.doubt == Some(doubt))
-                    .for_each(|one| one.doubt = None);
+                    .for_each(|one| (one.doubt, one.is_confirmed) = (None, true));
+            }
+        }
+    }
+
+    /// The answer holds for the row changes that have the same checksum, or that lack one too.
+    fn apply_answer_on_rows(&mut self, database: &str, place: MemoryIndex, answer: Answer) {
+        let left = self.rows_left(database, place);
+        let Some(sequence) = self.sequences.get_mut(database).map(|all| &mut all[place.memory]) else { return };
+        let shares_it = |one: &&mut Completed| one.write.is_some() && !one.is_confirmed && one.rows_left == left;
+        for one in sequence.memory.completed.iter_mut().filter(shares_it) {
+            match answer {
+                Answer::PassOver => one.is_confirmed = true,
+                Answer::RunAgain => self.lacking.extend(one.digest.take().map(|digest| (one.run.clone(), digest))),
             }
         }
     }

@@ -22,6 +22,7 @@ fn memory(history: &str) -> Memory {
             tables,
             is_after_stop: memory.stop.is_some(),
             undone: text == "UNDONE",
+            is_confirmed: true,
             ..Completed::default()
         });
     }
@@ -116,4 +117,40 @@ fn after_a_cleanup_by_hand_definitions_run_again_and_row_changes_are_asked_about
     let mut cleaned = memory("A t+1 t+2");
     cleaned.completed.iter_mut().for_each(|one| one.doubt = Some(Doubt::SchemaChanged));
     assert_eq!(outcomes(cleaned, "A t+1 t+2"), "run SchemaChanged pass");
+}
+
+#[test]
+fn a_row_change_is_skipped_only_once_its_rows_are_confirmed() {
+    let unconfirmed = || {
+        let mut memory = memory("A t+1 u+1 t+2 v+1");
+        for one in &mut memory.completed {
+            let left = RowsLeft { target: Target::default(), runs: BTreeSet::new(), tables: Vec::new() };
+            (one.is_confirmed, one.rows_left) = (false, (one.tables == ["t"]).then(|| Arc::new(left)));
+        }
+        memory
+    };
+    assert_eq!(outcomes(unconfirmed(), "A t+1 u+1 t+2 v+1"), "pass RowsChanged RowsUnseen pass pass");
+
+    let mut run_once = RunOnce::default();
+    run_once.load(BTreeMap::from([(String::new(), vec![unconfirmed()])]));
+    let Verdict::InDoubt(place, doubt) = run_once.verdict("", "t+1") else { panic!("it is not in doubt") };
+    run_once.apply_answer("", place, doubt, Answer::RunAgain);
+    assert_eq!(Vec::from_iter(run_once.lacking.iter().map(|(_, digest)| digest)), ["t+1", "t+2"]);
+    assert_eq!(run_once.verdict("", "t+2"), Verdict::New);
+    assert!(matches!(run_once.verdict("", "u+1"), Verdict::InDoubt(_, Doubt::RowsUnseen)));
+}
+
+#[test]
+fn row_changes_that_were_too_many_to_record_are_asked_about() {
+    for (history, sent, expected) in [
+        ("t+1 u+many !KEY", "t+1 u+2 u+3 KEY u+4", "pass Unrecorded pass run run"),
+        // The next step is new.
+        ("u+many", "u+2 u+3 version:1 u+4", "Unrecorded pass run run"),
+        ("u+many version:1 A", "A u+2", "pass run"),
+    ] {
+        let mut memory = memory(history);
+        let many = memory.completed.iter_mut().find(|one| one.tables == ["u"]).unwrap();
+        (many.digest, many.doubt) = (None, Some(Doubt::Unrecorded));
+        assert_eq!(outcomes(memory, sent), expected, "{history}");
+    }
 }

@@ -19,7 +19,7 @@ use crate::server_error;
 use crate::sql::hex_text;
 
 /// The journal table that saves session variables for a resume. A run's row is deleted when the run ends.
-const SAVED: &str = "saved_session";
+const SAVED: &str = crate::cluster::journal::SAVED_SESSION_TABLE;
 const SAVED_COLUMNS: &str =
     "run varchar(40) NOT NULL PRIMARY KEY, done int unsigned NOT NULL, row_count bigint NOT NULL, script longblob";
 

@@ -6,6 +6,8 @@ use super::early_commit::describe_stranded;
 use super::question::{Question, Terms};
 use super::record::Entry;
 use super::refusal::{self, ClientError};
+use super::rows_left;
+use crate::cluster::Connector;
 use crate::endpoint::run_once::{Answer, Doubt};
 use crate::endpoint::{Endpoint, Overwrite, Repetition};
 use crate::engine::Signals;
@@ -47,11 +49,35 @@ fn explain_doubt(doubt: Doubt) -> &'static str {
             "An earlier start has changed this table in the same step, with other values. If this is the same change in another text, \
              the tool is about to change these rows twice. The answer holds for all such row changes of this step."
         }
+        Doubt::RowsChanged => {
+            "An earlier start has run this same statement, and the rows are not seen to be as it has left them. If somebody has taken the \
+             change back, answer `run-again`. If the rows still have it, answer `pass-over`. The answer holds for all row changes of \
+             the same table and columns."
+        }
+        Doubt::RowsUnseen => {
+            "An earlier start has run this same statement, and has left no checksum of the rows: it was killed, or the table is too \
+             large. If somebody has taken the change back, answer `run-again`. If the rows still have it, answer `pass-over`. The \
+             answer holds for all row changes without a checksum."
+        }
+        Doubt::Unrecorded => {
+            "An earlier start has sent more row changes to this table than are recorded, so this one may have run. The answer holds for \
+             all further ones of this step: `pass-over` also skips those that the earlier start did not reach. Look at the rows."
+        }
         Doubt::LastRecorded => {
             "An earlier start has run this same statement, and its later row changes were too many to record. They run again, whichever \
              answer you give."
         }
     }
+}
+
+/// Whether a row change is skipped without a question, because its rows still have it.
+pub(super) async fn is_confirmed_by_rows(connector: &Connector, endpoint: &Endpoint, repetition: &Repetition) -> bool {
+    let Repetition { database, place, doubt, .. } = repetition;
+    let is_confirmed = *doubt == Doubt::RowsChanged && rows_left::are_unchanged(connector, endpoint, repetition).await;
+    if is_confirmed {
+        endpoint.run_once().apply_answer(database, *place, *doubt, Answer::PassOver);
+    }
+    is_confirmed
 }
 
 /// The question whether to rerun a statement that an earlier attempt has sent. Yes runs it again.
@@ -93,12 +119,24 @@ impl Migration<'_> {
         sink: &mut dyn Listener,
         signals: &mut Signals,
     ) -> Result<Answer, ClientError> {
+        if Box::pin(is_confirmed_by_rows(self.connector, endpoint, repetition)).await {
+            return Ok(Answer::PassOver);
+        }
         let (Repetition { database, place, doubt, .. }, question) = (repetition, question(repetition, endpoint));
         if let Some(answer) = self.ask_skip_or_run(&question, sink, signals).await {
             endpoint.run_once().apply_answer(database, *place, *doubt, answer);
+            let lacking = std::mem::take(&mut endpoint.run_once().lacking);
+            if !lacking.is_empty() {
+                self.record(Entry { lacking, ..Entry::default() }).await;
+            }
             return Ok(answer);
         }
-        let likely = endpoint.run_once().likely_answer(database, *place, *doubt);
+        let mut likely = endpoint.run_once().likely_answer(database, *place, *doubt);
+        // No next command skips a row change that somebody may have taken back.
+        let skips_rows = likely == Some(Answer::PassOver) && endpoint.run_once().is_row_change(database, *place);
+        if skips_rows && !Box::pin(rows_left::are_unchanged(self.connector, endpoint, repetition)).await {
+            likely = None;
+        }
         let accept = |code: &str| format!("{code}@{}", question.id);
         let next = likely.map(|answer| accept(if answer == Answer::RunAgain { RUN_AGAIN } else { SKIP_CODE }));
         let next = next.map(|answer| self.terms.command_line_accepting(&[answer], &endpoint.seen()));

@@ -40,6 +40,17 @@ pub(super) struct History {
     pub(super) stranded: Vec<EarlyCommit>,
     /// The ledger of sources of the last attempt with the same command line that has one.
     pub(super) ledger: Option<Ledger>,
+    /// The runs of all unfinished commands.
+    pub(super) open_runs: BTreeSet<String>,
+}
+
+/// The runs of all unfinished commands, except for `run`.
+pub(super) async fn open_runs(
+    journal: &mut Journal,
+    own: &CommandLine,
+    run: &str,
+) -> Result<BTreeSet<String>, Failure> {
+    Ok(Unfinished::read(journal, own, run).await?.open_runs())
 }
 
 impl History {
@@ -57,7 +68,8 @@ impl History {
             Unfinished::default()
         };
         journal.close().await;
-        let mut history = Self { stranded: found.stranded(), ledger: found.ledger(own), ..Self::default() };
+        let (stranded, ledger, open_runs) = (found.stranded(), found.ledger(own), found.open_runs());
+        let mut history = Self { stranded, ledger, open_runs, ..Self::default() };
         for ((database, command), places) in found.open {
             let starts: Vec<&Start> = places.iter().rev().map(|place| &found.starts[*place]).collect();
             let Some(last) = starts.last() else { continue };
@@ -114,6 +126,10 @@ struct Unfinished {
 }
 
 impl Unfinished {
+    fn open_runs(&self) -> BTreeSet<String> {
+        self.open.values().flatten().map(|place| self.starts[*place].run.clone()).collect()
+    }
+
     fn ledger(&self, own: &CommandLine) -> Option<Ledger> {
         let of_command = self.open.iter().filter(|((_, command), _)| *command == own.digest);
         let places = BTreeSet::from_iter(of_command.flat_map(|(_, places)| places));

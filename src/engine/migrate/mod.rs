@@ -64,6 +64,7 @@ mod record;
 mod refusal;
 mod resent;
 mod row_change;
+mod rows_left;
 mod shortcut;
 mod sources;
 mod stall;
@@ -89,7 +90,7 @@ pub use history::CommandLine;
 use history::History;
 use locks::TableLocks;
 pub use question::{Question, Terms};
-use record::{Entry, Header, Summary, default_database};
+use record::{Entry, Header, Summary, default_database, target_of};
 use refusal::{ClientError, RefusalKind};
 use shortcut::Shortcut;
 use sources::Sources;
@@ -97,16 +98,18 @@ pub(crate) use statements::{Journalled, statements_of};
 pub(crate) use unreplicated::unreplicated_names;
 
 use super::planner::Carried;
+use super::runtime::finished_run::{Fills, remove_values, sent_digest};
 use super::runtime::hang::last_look;
 use super::runtime::journal_writer::JournalWriter;
 use super::runtime::node_state::provider;
 use super::runtime::notify::{News, message, send};
+use super::runtime::open_run::plan_of;
 use super::runtime::reporter::{Listener, report_without_run};
 use super::{Signals, now};
-use crate::cluster::journal::{ENCLOSING_RUN_FIELD, NewRun};
+use crate::cluster::journal::{ENCLOSING_RUN_FIELD, Journal, NewRun};
 use crate::cluster::{ClusterError, Connector};
 use crate::config::{Address, Node, Settings};
-use crate::endpoint::run_once::{Answer, EarlyCommit, Stop};
+use crate::endpoint::run_once::{Answer, EarlyCommit, Stop, Target};
 use crate::endpoint::{Endpoint, Refused, Reply, Request, Write};
 use crate::engine::runtime::signals;
 use crate::engine::runtime::wait::Wait;
@@ -135,6 +138,12 @@ pub struct Migration<'a> {
     command: Option<Command>,
     /// The plans that earlier attempts have completed, and whose statements the tool may send again.
     earlier: Vec<Plan>,
+    /// What the tool's row changes have written since the last failure, each with its run.
+    written: Vec<(String, Target)>,
+    /// The plan that an earlier attempt had left half-way, and that this one has finished.
+    resumed: Option<Plan>,
+    /// The runs whose fills the journal keeps with their values, because a second start may replay them.
+    runs_with_fills: BTreeSet<String>,
     /// The databases whose definitions somebody has changed since the last attempt. Held here until that is journalled.
     changed: Vec<String>,
     /// The databases for which `--forget` is already journalled, so that it is written once for each.
@@ -276,6 +285,9 @@ impl<'a> Migration<'a> {
             command_line,
             command,
             earlier,
+            written: Vec::new(),
+            resumed: None,
+            runs_with_fills: BTreeSet::new(),
             changed,
             forgotten,
             locks,
@@ -328,6 +340,7 @@ impl<'a> Migration<'a> {
             match JournalWriter::find_run(connector, settings, RunKind::Apply).await {
                 Ok(Some(found)) if found.run.plan.get(ENCLOSING_RUN_FIELD).is_some() => {
                     self.end_interrupted_run(&found.run, sink, signals).await?;
+                    self.resumed = plan_of(&found.run);
                     continue;
                 }
                 Ok(Some(_)) => return Err(failure),
@@ -386,12 +399,20 @@ impl<'a> Migration<'a> {
     /// Tells the endpoint which statements earlier commands have completed, so that it can skip them.
     pub async fn recall(&mut self, endpoint: &Endpoint) -> Result<(), Failure> {
         self.sources.begin(&endpoint.node().name);
+        let run = self.command.as_ref().map_or("", |command| command.writer.run());
         if self.terms.forgets {
+            let mut journal = Journal::new(self.connector.clone(), &self.settings.journal.database);
+            let open = history::open_runs(&mut journal, &self.identity(), run).await;
+            journal.close().await;
+            self.runs_with_fills.extend(open.unwrap_or_default());
             return Ok(());
         }
-        let run = self.command.as_ref().map_or("", |command| command.writer.run());
         let history = History::read(self.connector, self.settings, &self.identity(), run).await?;
+        self.runs_with_fills.extend(history.open_runs);
         endpoint.run_once().load(history.memories);
+        if let Some(plan) = self.resumed.take() {
+            endpoint.run_once().confirm(default_database(&plan), &sent_digest(&plan).unwrap_or_default());
+        }
         endpoint.run_once().stranded = history.stranded;
         if history.ledger.is_some() {
             self.load_fingerprints().await?;
@@ -624,9 +645,19 @@ impl<'a> Migration<'a> {
             let left = still_applied::current_fingerprints(self.connector, &plans).await;
             summary.left_by_database.extend(left.ok().map(|left| (database.clone(), left)));
         }
-        match summary.goes_on {
-            true => self.earlier.extend(command.plans.iter().cloned()),
-            false => self.earlier.clear(),
+        let run = command.writer.run();
+        self.written.extend(command.plans.iter().filter_map(target_of).map(|target| (run.to_owned(), target)));
+        if exit_code != 0 {
+            let mut written = endpoint.run_once().confirmed();
+            written.append(&mut self.written);
+            let plans = Vec::from_iter(self.earlier.iter().chain(&command.plans));
+            summary.rows_left = Box::pin(rows_left::take(self.connector, endpoint, &written, &plans)).await;
+        }
+        if summary.goes_on {
+            self.earlier.extend(command.plans.iter().cloned());
+        } else {
+            self.earlier.clear();
+            self.written.clear();
         }
         self.sources.end_run(summary.goes_on);
         let problems = last_look(self.connector, self.connector.nodes(), &sink.recorder()).await.problems;
@@ -679,7 +710,27 @@ impl<'a> Migration<'a> {
         send(&self.settings.notify, &message(News::Finished, &progress, &text));
         let summary =
             Summary { exit_code: Some(exit_code), text, databases: Some(databases), changes_memory, tally, ..summary };
-        writer.finish(state, &json!(summary)).await.err().map(|error| error.to_string())
+        let error = writer.finish(state, &json!(summary)).await.err().map(|error| error.to_string());
+        if summary.goes_on {
+            self.runs_with_fills.insert(writer.run().to_owned());
+        } else if (exit_code == 0 || changes_memory) && !self.runs_with_fills.is_empty() {
+            Box::pin(self.remove_values_of_fills()).await;
+        }
+        error
+    }
+
+    /// Takes the values out of the earlier attempts that no second start needs any more.
+    async fn remove_values_of_fills(&mut self) {
+        let mut journal = Journal::new(self.connector.clone(), &self.settings.journal.database);
+        match history::open_runs(&mut journal, &self.identity(), "").await {
+            Ok(open) => {
+                for run in Vec::from_iter(self.runs_with_fills.extract_if(.., |run| !open.contains(run))) {
+                    remove_values(&mut journal, &run, Fills::Remove).await;
+                }
+            }
+            Err(failure) => tracing::warn!("The journal may keep values of earlier starts. {}", failure.message),
+        }
+        journal.close().await;
     }
 
     /// Journals the row changes that the tool has committed, so that a restart knows of them.
@@ -698,8 +749,14 @@ impl<'a> Migration<'a> {
             command.databases.insert(write.database.clone());
             match write.digest {
                 Some(_) => command.known_writes.clear(),
-                None => command.known_writes.push(write.clone()),
+                None => {
+                    // The order of notes and other writes shows which of those are pending.
+                    command.known_writes.retain(|known| known.was_queried == write.was_queried);
+                    command.known_writes.push(write.clone());
+                }
             }
+            let written = write.target.clone().map(|target| (command.writer.run().to_owned(), target));
+            self.written.extend(written.filter(|written| !self.written.contains(written)));
             if self.refusal.is_none() && write.was_queried {
                 command.noted.insert(write.database.clone(), command.plans.len());
             }

@@ -3,6 +3,7 @@
 //! An attempt is a run of `migrate`. Its schema changes are nested runs; its row changes and refusals are journal entries.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -11,8 +12,9 @@ use super::sources::Ledger;
 use super::still_applied::Left;
 use crate::cluster::journal::{Journal, RunRow};
 use crate::ddl::ast::Kind;
-use crate::endpoint::run_once::{Completed, Doubt, EarlyCommit, Memory, Stop};
-use crate::endpoint::{Stall, Write, digest};
+use crate::endpoint::run_once::{Completed, Doubt, EarlyCommit, Memory, RowsLeft, Stop, Target};
+use crate::endpoint::{Stall, Write};
+use crate::engine::runtime::finished_run::sent_digest;
 use crate::failure::Failure;
 use crate::plan::Plan;
 use crate::run::{RunState, Tally};
@@ -71,6 +73,9 @@ pub(super) struct Entry {
     /// The databases whose definitions somebody had changed since the last attempt, which puts its statements in doubt.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) changed: Vec<String>,
+    /// The row changes of earlier attempts that a person has said the rows lack, as (run, digest). They run again.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) lacking: Vec<(String, String)>,
     /// The other command lines whose progress this attempt has taken over, as (database, digest of the command line).
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) adopted: Vec<(String, String)>,
@@ -102,12 +107,15 @@ pub(super) struct Summary {
     pub(super) has_ignored_refusal: bool,
     /// By default database: the fingerprints of the changed objects after a failure. A retry detects outside changes by them.
     pub(super) left_by_database: BTreeMap<String, Left>,
+    /// The checksums of what the row changes had written, after a failure.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) rows_left: Vec<RowsLeft>,
     pub(super) tally: Tally,
 }
 
 /// One earlier attempt at a migration: a run of `schema migrate`, as read from the journal.
 pub(super) struct Start {
-    run: String,
+    pub(super) run: String,
     pub(super) summary: Summary,
     /// The plans of its completed runs, and of the statements that needed none.
     plans: Vec<Plan>,
@@ -121,6 +129,17 @@ pub(super) struct Start {
 /// The default database that a tool sent a plan's statement with.
 pub(super) fn default_database(plan: &Plan) -> &str {
     plan.statements.last().and_then(|last| last.source.database.as_deref()).unwrap_or_default()
+}
+
+/// What the statement of a plan writes. `None` for a schema change.
+pub(super) fn target_of(plan: &Plan) -> Option<Target> {
+    let (last, database) = (plan.statements.last()?, default_database(plan));
+    if last.effect.kind == Kind::TruncateTable {
+        return Some(Target::whole_rows(database, last.effect.names.clone()));
+    }
+    last.rows()?;
+    let (sql, dialect) = (plan.sent.as_ref().unwrap_or(&last.source.sql), plan.dialect());
+    Some(Target::of_change(sql, crate::dml::change(sql, dialect).as_ref(), dialect, database))
 }
 
 impl Start {
@@ -161,10 +180,9 @@ impl Start {
 
     /// The ledger of sources that this attempt has left, if it has one.
     pub(super) fn ledger(&self) -> Option<Ledger> {
-        let of_plan = |plan: &Plan| Some(digest(plan.sent.as_ref()?, plan.dialect(), &[]));
         let written = self.entries.iter().flat_map(|entry| &entry.writes);
         let written = written.filter(|write| write.doubt.is_none()).filter_map(|write| write.digest.clone());
-        let completed = self.confirmed_plans().iter().filter_map(of_plan).chain(written).collect();
+        let completed = self.confirmed_plans().iter().filter_map(sent_digest).chain(written).collect();
         Ledger::inherited(self.entries.iter().flat_map(|entry| &entry.sources), &completed)
     }
 
@@ -205,6 +223,10 @@ impl Start {
             if entry.changed.iter().any(|name| name == database) {
                 cast_doubt(&mut memory.completed[..own_from], Doubt::SchemaChanged);
             }
+            for (run, digest) in &entry.lacking {
+                let is_it = |one: &&mut Completed| one.run == *run && one.digest.as_ref() == Some(digest);
+                memory.completed.iter_mut().filter(is_it).for_each(|one| one.digest = None);
+            }
             let is_unconfirmed = at + 1 == self.entries.len() && entry.done == self.plans.len() && self.was_killed();
             let unconfirmed = entry.commits.iter().filter(|_| is_unconfirmed);
             let unconfirmed = unconfirmed.map(|write| Write { doubt: Some(Doubt::Unconfirmed), ..write.clone() });
@@ -226,6 +248,11 @@ impl Start {
         if self.ends_unconfirmed && self.plans.last().is_some_and(|plan| default_database(plan) == database) {
             memory.completed.last_mut().into_iter().for_each(|last| last.doubt = Some(Doubt::Unconfirmed));
         }
+        for left in self.summary.rows_left.iter().cloned().map(Arc::new) {
+            let is_covered = |(run, target): (&String, &Target)| *target == left.target && left.runs.contains(run);
+            let covered = memory.completed.iter_mut().filter(|one| one.written().is_some_and(is_covered));
+            covered.for_each(|one| one.rows_left = Some(Arc::clone(&left)));
+        }
         let has_gone_on =
             memory.completed[own_from..].iter().any(|one| one.write.as_ref().is_none_or(|it| !it.was_queried));
         match stop.and_then(|stop| self.entries[stop].stop.clone()) {
@@ -238,8 +265,7 @@ impl Start {
     /// Appends the statement of a completed run.
     fn append_run(&self, plan: &Plan, memory: &mut Memory) {
         let Some(last) = plan.statements.last() else { return };
-        let sql = plan.sent.as_ref().unwrap_or(&last.source.sql);
-        let digest = Some(digest(sql, plan.dialect(), &[]));
+        let (sql, digest) = (plan.sent.as_ref().unwrap_or(&last.source.sql), sent_digest(plan));
         if let Some(earlier) =
             memory.completed.iter_mut().rfind(|one| one.digest == digest && one.undone != plan.rolls_back)
         {
@@ -250,20 +276,21 @@ impl Start {
         let reads_rows = last.rows().is_some();
         // A tool that changes rows in batches needs the real row count, which a run does not record.
         let is_batch = reads_rows && tokens(sql, plan.dialect()).iter().any(|token| token.is_word(sql, "LIMIT"));
-        let one = match reads_rows || last.effect.kind == Kind::TruncateTable {
-            true => {
+        let one = match target_of(plan) {
+            target @ Some(_) => {
                 let doubt = is_batch.then_some(Doubt::NeedsResult);
-                completed_write(Write { tables, digest, reads_rows, doubt, ..Write::default() })
+                completed_write(Write { tables, target, digest, reads_rows, doubt, ..Write::default() })
             }
-            false => Completed { digest, tables, ..Completed::default() },
+            None => Completed { digest, tables, ..Completed::default() },
         };
         self.push(one, memory);
     }
 
     /// Appends a completed statement. If an earlier attempt left the same one in doubt, that record is blanked: the rerun settles it.
     fn push(&self, one: Completed, memory: &mut Memory) {
-        let is_earlier_self =
-            |other: &&mut Completed| other.doubt.is_some() && other.run != self.run && other.digest == one.digest;
+        let is_earlier_self = |other: &&mut Completed| {
+            other.doubt.is_some() && other.run != self.run && one.digest.is_some() && other.digest == one.digest
+        };
         if let Some(earlier) = memory.completed.iter_mut().find(is_earlier_self) {
             *earlier = Completed::default();
         }

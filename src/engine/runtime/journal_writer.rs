@@ -13,6 +13,7 @@ use sha2::{Digest, Sha256};
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::time::{Instant, MissedTickBehavior, interval_at, timeout};
 
+use super::finished_run::{Fills, remove_values};
 use super::open_run::{lease_held_refusal, unattended_run_refusal};
 use super::overtaking;
 use super::recorder::Recorder;
@@ -27,6 +28,7 @@ use crate::failure::{ExitCode, Failure};
 use crate::plan::files::planned::PlannedFile;
 use crate::run::pacing::{Requests, Wait};
 use crate::run::{RunKind, RunState};
+use crate::sql::Values;
 
 /// How often the recorder is asked for progress to write to the journal.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
@@ -46,11 +48,35 @@ pub struct JournalWriter {
     seq: u64,
     /// The migration files to record when the run ends.
     files: Vec<PlannedFile>,
+    contents: Contents,
     orders: mpsc::Sender<Order>,
     lost: watch::Receiver<Option<String>>,
     heard: watch::Receiver<Heard>,
     /// Wakes the journal task to read pause and stop requests when it is idle.
     look: Arc<Notify>,
+}
+
+/// What a run's records may hold of the user's data.
+#[derive(Debug)]
+struct Contents {
+    kind: RunKind,
+    values: Arc<Values>,
+    is_taken_over: bool,
+}
+
+impl Contents {
+    fn of(kind: RunKind, plan: &Value, is_taken_over: bool) -> Self {
+        Self { kind, values: Arc::new(Values::of(plan)), is_taken_over }
+    }
+
+    /// Whether a run that ends in this state must lose its values. The text of an error can have some, also after DDL.
+    fn are_removed_at(&self, state: RunState) -> bool {
+        let may_have_values = match self.kind {
+            RunKind::Apply => !self.values.is_empty() || self.is_taken_over || state != RunState::Done,
+            kind => kind == RunKind::Migrate,
+        };
+        may_have_values && !RunState::OPEN.contains(&state)
+    }
 }
 
 /// Two ways to renew the lease. They differ where no node takes the write.
@@ -86,6 +112,7 @@ enum Order {
         /// The number and the body of the last entry.
         last: Option<(u64, Value)>,
         files: Vec<PlannedFile>,
+        removes_values: bool,
         done: oneshot::Sender<Result<(), WriteError>>,
     },
     Avoid {
@@ -198,7 +225,9 @@ impl JournalWriter {
             }
             may_begin(&mut journal).await?;
             match journal.take(&run, Some(&new), &seen).await? {
-                Taken::Ours(token) => return Ok(Self::start(journal, run, token, 0)),
+                Taken::Ours(token) => {
+                    return Ok(Self::start(journal, run, token, 0, Contents::of(new.kind, &new.plan, false)));
+                }
                 // The paused run's heartbeat changed the lease row since it was read. Try again.
                 Taken::Held(lease) if passes && lease.can_be_overtaken() => {}
                 Taken::Held(lease) => return Err(lease_held_refusal(&mut journal, &lease).await),
@@ -231,7 +260,8 @@ impl JournalWriter {
                     // Read the last entry only now: until we held the lease, somebody else could write.
                     let last = journal.last_entry(&run.id).await?;
                     let seq = last.as_ref().map_or(0, |entry| entry.seq);
-                    return Ok(Some((Self::start(journal, run.id.clone(), token, seq), FoundRun { run, last })));
+                    let writer = Self::start(journal, run.id.clone(), token, seq, Contents::of(kind, &run.plan, true));
+                    return Ok(Some((writer, FoundRun { run, last })));
                 }
                 Taken::Held(lease) => return Err(lease_held_refusal(&mut journal, &lease).await),
                 Taken::Moved => {}
@@ -256,19 +286,19 @@ impl JournalWriter {
         Ok(Some(FoundRun { run, last }))
     }
 
-    fn start(journal: Journal, run: String, token: u64, seq: u64) -> Self {
+    fn start(journal: Journal, run: String, token: u64, seq: u64, contents: Contents) -> Self {
         let database = journal.database().to_owned();
         let (orders, inbox) = mpsc::channel(8);
         let (loss, lost) = watch::channel(None);
         let (heard, look) = (journal.requests(), Arc::default());
         tokio::spawn(run_journal_task(journal, (run.clone(), token), inbox, Arc::clone(&look), loss));
-        Self { run, around: None, database, token, seq, files: Vec::new(), orders, lost, heard, look }
+        Self { run, around: None, database, token, seq, files: Vec::new(), contents, orders, lost, heard, look }
     }
 
     /// Begins a run nested in this one. This process keeps the lease when the inner run ends.
     pub(crate) async fn begin_inner(&mut self, new: NewRun) -> Result<Self, JournalError> {
         let run = new_id();
-        let begun = run.clone();
+        let (begun, contents) = (run.clone(), Contents::of(new.kind, &new.plan, false));
         self.send_write_order(|done| Order::Begin { run: begun, new, done }).await?;
         Ok(Self {
             run,
@@ -277,6 +307,7 @@ impl JournalWriter {
             token: self.token,
             seq: 0,
             files: Vec::new(),
+            contents,
             orders: self.orders.clone(),
             lost: self.lost.clone(),
             heard: self.heard.clone(),
@@ -325,6 +356,7 @@ impl JournalWriter {
     /// Starts saving the recorder's progress in the journal, best effort. Returns once its table exists, so that the run's own
     /// statements do not meet that CREATE TABLE.
     pub(crate) async fn start_saving_progress(&self, recorder: Recorder) {
+        recorder.hide(Arc::clone(&self.contents.values));
         self.order(|done| Order::Record { run: self.run.clone(), recorder, done }).await;
     }
 
@@ -378,8 +410,9 @@ impl JournalWriter {
         self.seq += 1;
         let (run, around, summary) = (self.run.clone(), self.around.clone(), summary.clone());
         let last = last.map(|body| (self.seq, body));
-        let files = std::mem::take(&mut self.files);
-        self.send_write_order(|done| Order::Finish { run, around, state, summary, last, files, done }).await
+        let (files, removes_values) = (std::mem::take(&mut self.files), self.contents.are_removed_at(state));
+        self.send_write_order(|done| Order::Finish { run, around, state, summary, last, files, removes_values, done })
+            .await
     }
 
     /// Closes a run that a person has ended by hand.
@@ -523,7 +556,7 @@ async fn run_journal_task(
                 Some(Order::ChangePlan { run, plan, entry, done }) => {
                     (journal.change_plan(token, &run, &plan, entry.as_ref()).await, Some(done))
                 }
-                Some(Order::Finish { run, around: Some(around), state, summary, last, done, .. }) => {
+                Some(Order::Finish { run, around: Some(around), state, summary, last, removes_values, done, .. }) => {
                     beats.reset();
                     last.iter().for_each(|(seq, body)| journal.write_with_next(token, &run, *seq, "end", body));
                     let outcome = journal.finish(token, &run, Some(&around), state, &summary).await;
@@ -535,14 +568,20 @@ async fn run_journal_task(
                     if let Some((of, recorder)) = recorder.take() {
                         let _ = timeout(FINAL_PROGRESS_TIMEOUT, recorder.write(&mut journal, &of, &mut part, true)).await;
                     }
+                    if removes_values && outcome.is_ok() {
+                        Box::pin(remove_values(&mut journal, &run, Fills::KeepForSecondStart)).await;
+                    }
                     (outcome, done)
                 }
-                Some(Order::Finish { run, around: None, state, summary, last, files, done }) => {
+                Some(Order::Finish { run, around: None, state, summary, last, files, removes_values, done }) => {
                     last.iter().for_each(|(seq, body)| journal.write_with_next(token, &run, *seq, "end", body));
                     journal.record_with_next(token, &run, &files);
                     let outcome = journal.finish(token, &run, None, state, &summary).await;
                     if let Some((of, recorder)) = &recorder {
                         let _ = timeout(FINAL_PROGRESS_TIMEOUT, recorder.write(&mut journal, of, &mut part, true)).await;
+                    }
+                    if removes_values && outcome.is_ok() {
+                        Box::pin(remove_values(&mut journal, &run, Fills::KeepForSecondStart)).await;
                     }
                     // The program may end as soon as it has the answer.
                     journal.close().await;

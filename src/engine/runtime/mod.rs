@@ -5,6 +5,7 @@ pub(crate) mod away;
 pub(crate) mod control;
 pub(crate) mod drain;
 pub(crate) mod fingerprint;
+pub(crate) mod finished_run;
 pub(crate) mod hang;
 pub mod journal_writer;
 pub(crate) mod named_locks;

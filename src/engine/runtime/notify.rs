@@ -12,7 +12,7 @@ use crate::cluster::lease::Holder;
 use crate::report::metrics::needs_person;
 use crate::report::track::RunProgress;
 use crate::run::RunKind;
-use crate::sql::secrets;
+use crate::sql::{Values, secrets};
 
 /// The longest notification text. The whole message must fit into the pipe's buffer.
 const MAX_TEXT_LEN: usize = 4_000;
@@ -79,6 +79,8 @@ pub(crate) fn send(command: &str, message: &Value) {
     match started {
         Ok(mut child) => {
             if let Some(mut input) = child.stdin.take() {
+                let mut message = message.clone();
+                Values::default().mask(&mut message);
                 // The command is free to ignore its input.
                 let _ = input.write_all(secrets::masked(&format!("{message}\n")).as_bytes());
             }

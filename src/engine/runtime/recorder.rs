@@ -20,6 +20,7 @@ use crate::report::run::{Brief, Line};
 use crate::report::track::{Chunk, Meter, Note, Reading, RunProgress, Segment, note};
 use crate::run::Outcome;
 use crate::run::hang::{Hang, STUCK_FOR};
+use crate::sql::Values;
 use crate::text::seconds;
 
 /// How often a run writes its status to the journal. The interval grows to `MAX_STATUS_INTERVAL` as the run gets longer.
@@ -46,6 +47,8 @@ struct Inner {
     brief: Brief,
     checks: Vec<Finding>,
     sql_log: SqlLog,
+    /// They are masked in the record and in notifications.
+    values: Arc<Values>,
     /// The row changes that have begun and not ended, by the numbers of their statements.
     row_changes: BTreeMap<usize, SentSql>,
     /// When the journal write now in progress began. Its duration measures commit latency.
@@ -93,7 +96,7 @@ impl Inner {
     fn notify(&mut self, news: News, text: &str) {
         if !self.part || news == News::Waiting {
             self.announced = None;
-            send(&self.notify, &message(news, &self.progress, text));
+            send(&self.notify, &message(news, &self.progress, &self.values.masked_message(text)));
         }
     }
 
@@ -273,6 +276,10 @@ impl Recorder {
         self.inner().sql_log = log.clone();
     }
 
+    pub(crate) fn hide(&self, values: Arc<Values>) {
+        self.inner().values = values;
+    }
+
     /// Marks the run as nested in another one, which sends the start and end notifications.
     pub(crate) fn mark_as_nested(&self) {
         self.inner().part = true;
@@ -382,8 +389,13 @@ impl Recorder {
     /// Writes the status and the record to the journal if they are due. `number` is the sequence number of the next batch.
     pub(crate) async fn write(&self, journal: &mut Journal, run: &str, number: &mut u64, last: bool) {
         let Some((progress, chunk)) = self.take_due_batch(last) else { return };
-        let now = serde_json::to_string(&progress).unwrap_or_default();
-        let body = chunk.as_ref().and_then(|chunk| serde_json::to_string(chunk).ok());
+        let values = Arc::clone(&self.inner().values);
+        let masked = |mut record: serde_json::Value| {
+            values.mask(&mut record);
+            record.to_string()
+        };
+        let now = masked(serde_json::json!(progress));
+        let body = chunk.as_ref().map(|chunk| masked(serde_json::json!(chunk)));
         let part = body.as_deref().map(|body| (*number, body));
         match self.timed(journal.write_track(run, &now, part)).await {
             Ok(()) => *number += u64::from(part.is_some()),

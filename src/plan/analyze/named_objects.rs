@@ -72,7 +72,7 @@ type Definitions = BTreeMap<String, (String, Dialect)>;
 pub(crate) fn routine(text: &str, dialect: Dialect, database: Option<&str>, known: &Definitions) -> Option<Routine> {
     let definition = |(home, name): &Name| {
         let name = home.as_deref().or(database).map_or(name.clone(), |home| format!("{home}.{name}"));
-        known.get(&name.to_lowercase()).cloned()
+        known.get(&name.to_lowercase()).inspect(|(sql, _)| crate::sql::secrets::collect_routine(sql)).cloned()
     };
     Routine::of(text, dialect, &definition)
 }

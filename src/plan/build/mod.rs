@@ -83,6 +83,7 @@ pub fn build(mut analyses: Vec<Analysis>, situation: &Situation<'_>) -> Plan {
         rates: Some(situation.rates),
         basis: None,
         sent: None,
+        sent_digest: None,
         rolls_back: false,
         reverts: None,
     }

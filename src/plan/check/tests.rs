@@ -35,6 +35,7 @@ fn rolling_plan() -> Plan {
         rates: None,
         basis: None,
         sent: None,
+        sent_digest: None,
         rolls_back: false,
         reverts: None,
     }

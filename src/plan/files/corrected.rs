@@ -18,7 +18,8 @@ const SECRET_DIGEST_PLACEHOLDER: &str = "secret";
 pub(super) fn digests(planned: &[&PlannedStatement], done: usize) -> Option<Vec<String>> {
     let is_one = |one: &&PlannedStatement, next: &&PlannedStatement| {
         let is_replaced = one.source.written.is_some() || next.source.written.is_some();
-        is_replaced && one.source.line == next.source.line && as_written(one) == as_written(next)
+        let is_same = as_written(one) == as_written(next) && one.source.digest == next.source.digest;
+        is_replaced && one.source.line == next.source.line && is_same
     };
     let written: Vec<&[&PlannedStatement]> = planned.chunk_by(is_one).collect();
     let has = |parts: &[&PlannedStatement], is_done: bool| {
@@ -37,7 +38,10 @@ fn as_written(statement: &PlannedStatement) -> &str {
     statement.source.written.as_deref().unwrap_or(&statement.source.sql)
 }
 
-fn digest_of(statement: &PlannedStatement) -> String {
+pub(crate) fn digest_of(statement: &PlannedStatement) -> String {
+    if let Some(digest) = &statement.source.digest {
+        return digest.clone();
+    }
     // The journal has only a comment in the place of a statement with a secret.
     if statement.execute.is_empty() && statement.touches_cluster() {
         SECRET_DIGEST_PLACEHOLDER.to_owned()
@@ -121,7 +125,12 @@ impl Walk<'_> {
         let (place, own) = (format!("Statement {} (line {line})", self.number), (line, digest(statement.text)));
         let lacks_value = uses.looks_back && !self.has_changed_rows || !uses.reads.is_subset(&self.variables);
         let runs = match self.applied.split_first() {
-            Some((expected, later)) if *expected == own.1 || *expected == unredacted_digest(statement.text) => {
+            // That a procedure takes a secret is known only once the plan has read its body.
+            Some((expected, later))
+                if *expected == own.1
+                    || *expected == unredacted_digest(statement.text)
+                    || kind == Kind::Call && expected == SECRET_DIGEST_PLACEHOLDER =>
+            {
                 (self.applied, self.last) = (later, own);
                 false
             }

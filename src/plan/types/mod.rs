@@ -42,6 +42,9 @@ pub struct Plan {
     /// The SQL that a migration tool sent, where these statements replace it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sent: Option<String>,
+    /// Identifies that SQL, once a finished run has lost its values.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sent_digest: Option<String>,
     /// These statements roll back what the migration tool sent.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub rolls_back: bool,

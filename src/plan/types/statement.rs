@@ -192,6 +192,9 @@ pub struct StatementSource {
     /// The user's original statement, where `sql` replaces it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub written: Option<String>,
+    /// Identifies the user's statement, once a finished run has lost its values.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub digest: Option<String>,
     /// The earlier SETs that read no table, clock or earlier result. Another session, as for RSU, runs them to get the same settings.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub session: Vec<String>,

@@ -8,8 +8,8 @@ use std::ops::Bound;
 use std::sync::{PoisonError, RwLock, RwLockReadGuard};
 
 use super::{
-    ANY_VERSION, cryptographic_inputs, is_secret_variable_name, literal_ranges, may_hold_secret, names_secret,
-    significant_tokens,
+    ANY_VERSION, calls_cryptography, cryptographic_inputs, is_secret_variable_name, literal_ranges, may_hold_secret,
+    names_secret, prepared_cryptography, significant_tokens, user_variable,
 };
 use crate::sql::{Token, TokenKind};
 
@@ -30,11 +30,14 @@ pub(crate) struct Secrets {
     quoted: BTreeSet<String>,
     /// The variables, in lower case, whose values reach a function for encryption or hashing.
     variables: BTreeSet<String>,
+    /// The routines, prepared statements and variables with a statement, in lower case, that call such a function. Any of their
+    /// arguments may reach it.
+    callers: BTreeSet<String>,
 }
 
 impl Secrets {
     const fn new() -> Self {
-        Self { sure: BTreeSet::new(), quoted: BTreeSet::new(), variables: BTreeSet::new() }
+        Self { sure: BTreeSet::new(), quoted: BTreeSet::new(), variables: BTreeSet::new(), callers: BTreeSet::new() }
     }
 
     /// The secrets of one statement.
@@ -45,9 +48,10 @@ impl Secrets {
     }
 
     fn add_statement(&mut self, sql: &str) {
-        // What a SET computes a secret from is a secret too.
-        let is_set = significant_tokens(sql).next().is_some_and(|first| first.is_word(sql, "SET"));
-        let inputs = if is_set && self.names_variable(sql) {
+        // What a secret is computed from is a secret too.
+        let may_assign = significant_tokens(sql).next().is_some_and(|it| it.is_any(sql, &["SET", "SELECT", "DO"]));
+        let passes_on = self.uses_caller(sql) || !prepared_cryptography(sql).is_empty();
+        let inputs = if may_assign && self.names_variable(sql) || passes_on {
             significant_tokens(sql).collect()
         } else {
             cryptographic_inputs(sql)
@@ -80,6 +84,33 @@ impl Secrets {
                 _ => {}
             }
         }
+    }
+
+    /// Notes what a statement defines or prepares, if that calls a function for encryption or hashing.
+    fn add_caller(&mut self, sql: &str) {
+        let Some(name) = defined_name(sql) else { return };
+        if calls_cryptography(sql) || self.uses_caller(sql) {
+            self.callers.insert(name);
+            for text in prepared_cryptography(sql).iter().map(String::as_str).chain([sql]) {
+                self.variables.extend(cryptographic_inputs(text).into_iter().filter_map(|it| user_variable(it, text)));
+            }
+        }
+    }
+
+    /// Whether a statement calls, prepares or executes one of the `callers`.
+    fn uses_caller(&self, sql: &str) -> bool {
+        if self.callers.is_empty() {
+            return false;
+        }
+        let all = Vec::from_iter(significant_tokens(sql));
+        let is_used = |at: usize| {
+            let is_after = |words: &[&str]| at > 0 && all[at - 1].is_any(sql, words);
+            match all[at].kind {
+                TokenKind::Variable => is_after(&["FROM", "IMMEDIATE"]),
+                _ => is_after(&["EXECUTE"]) || all.get(at + 1).is_some_and(|next| next.is_punct(b'(')),
+            }
+        };
+        (0..all.len()).any(|at| is_used(at) && self.callers.contains(&name_of(all[at], sql)))
     }
 
     fn names_variable(&self, sql: &str) -> bool {
@@ -130,11 +161,22 @@ impl Secrets {
     }
 }
 
-/// The name of a user variable, in lower case and without quotes.
-fn user_variable(token: Token, sql: &str) -> Option<String> {
-    let name =
-        token.text(sql).strip_prefix('@').filter(|name| token.kind == TokenKind::Variable && !name.starts_with('@'))?;
-    Some(name.trim_matches(['`', '\'', '"']).to_lowercase())
+fn name_of(token: Token, sql: &str) -> String {
+    user_variable(token, sql).map_or_else(|| token.unquoted(sql, ANY_VERSION).to_lowercase(), |name| format!("@{name}"))
+}
+
+/// The name under which a statement leaves SQL to be run later: that of a routine, a prepared statement or a variable.
+fn defined_name(sql: &str) -> Option<String> {
+    let mut rest = significant_tokens(sql);
+    let verb = rest.next()?;
+    let name = if verb.is_word(sql, "CREATE") {
+        let head = Vec::from_iter(rest.take_while(|token| !token.is_punct(b'(')));
+        *head.last().filter(|_| head.iter().any(|token| token.is_any(sql, &["PROCEDURE", "FUNCTION"])))?
+    } else {
+        rest.next()
+            .filter(|it| verb.is_word(sql, "PREPARE") || verb.is_word(sql, "SET") && it.kind == TokenKind::Variable)?
+    };
+    Some(name_of(name, sql))
 }
 
 /// The longest of the values with which a text begins.
@@ -178,9 +220,15 @@ fn known() -> RwLockReadGuard<'static, Secrets> {
 
 /// Collects the secrets of a statement, if it may hold any.
 pub(crate) fn collect(sql: &str) {
+    collect_routine(sql);
     if may_hold_secret(sql) {
         KNOWN.write().unwrap_or_else(PoisonError::into_inner).add_statement(sql);
     }
+}
+
+/// Notes a routine or a prepared statement whose arguments are secrets.
+pub(crate) fn collect_routine(definition: &str) {
+    KNOWN.write().unwrap_or_else(PoisonError::into_inner).add_caller(definition);
 }
 
 /// Adds a value that was given as a secret, such as that of a placeholder.
@@ -196,7 +244,9 @@ pub(crate) fn unmask_object_names<'n>(names: impl Iterator<Item = &'n str>) {
 
 pub(super) fn contains_known_secret(sql: &str) -> bool {
     let known = known();
-    !known.sure_in(sql).is_empty() || known.names_variable(sql)
+    // The definition of a routine is stored in the schema anyway, and `revert` needs it.
+    let is_definition = significant_tokens(sql).next().is_some_and(|it| it.is_any(sql, &["CREATE", "ALTER"]));
+    !known.sure_in(sql).is_empty() || !is_definition && (known.names_variable(sql) || known.uses_caller(sql))
 }
 
 /// Any text, or JSON, as it may leave the program.
@@ -218,6 +268,28 @@ mod tests {
         let secrets = Secrets::of(r#"UPDATE u SET note = 'Since 2020', passwd = MD5('Zq7"x\\y'), pwd = 'state'"#);
         assert_eq!(secrets.masked(r#"Zq7"x\y, Since 2020, state"#), "***, Since 2020, state");
         assert_eq!(secrets.masked(r#"{"state":"is Zq7\"x\\y"}"#), r#"{"state":"is ***"}"#);
+    }
+
+    #[test]
+    fn the_arguments_of_what_encrypts_are_secrets() {
+        let mut secrets = Secrets::new();
+        for sql in [
+            "CREATE PROCEDURE app.`Seal`(k TEXT) UPDATE t SET a = AES_ENCRYPT(a, CONCAT(k, @pepper))",
+            "CREATE PROCEDURE outer_seal(k TEXT) CALL seal(k)",
+            "CREATE PROCEDURE plain(k TEXT) UPDATE t SET a = k",
+            "SET @text = 'UPDATE t SET a = SHA2(?, 256)'",
+            "PREPARE s FROM @text",
+        ] {
+            secrets.add_caller(sql);
+        }
+        for (sql, is_secret) in
+            [("CALL outer_seal('x')", true), ("EXECUTE s USING @k", true), ("CALL plain('x')", false), ("DO s", false)]
+        {
+            assert_eq!(secrets.uses_caller(sql), is_secret, "{sql}");
+        }
+        secrets.add_statement("EXECUTE s USING @k");
+        secrets.add_statement("SELECT CONCAT(@half, 'x') INTO @k");
+        assert_eq!(Vec::from_iter(&secrets.variables), ["half", "k", "pepper"]);
     }
 
     #[test]

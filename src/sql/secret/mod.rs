@@ -1,6 +1,7 @@
 //! Statements whose text may hold a password, or its hash.
 
 pub(crate) mod known;
+pub(crate) mod values;
 
 use std::borrow::Cow;
 use std::ops::Range;
@@ -17,7 +18,7 @@ const TABLE_DDL_VERBS: &[&str] = &["ALTER", "CREATE", "DROP", "RENAME", "TRUNCAT
 
 /// Whether the text of a statement may hold a secret. Rather yes than no.
 pub(crate) fn may_hold_secret(sql: &str) -> bool {
-    has_secret_keyword(sql) || writes_secret_column(sql) || known::contains_known_secret(sql)
+    has_secret_keyword(sql) || writes_secret_column(sql) || prepares_secret(sql) || known::contains_known_secret(sql)
 }
 
 /// The part of [`may_hold_secret`] that decides what goes into the digests of a journal. It must never change.
@@ -30,7 +31,8 @@ pub(crate) fn has_secret_keyword(sql: &str) -> bool {
 
 /// Whether a row change names a column, a setting or a function for secrets.
 fn writes_secret_column(sql: &str) -> bool {
-    const VERBS: &[&str] = &["INSERT", "UPDATE", "REPLACE", "DELETE", "CALL", "SET", "SELECT", "DO"];
+    const VERBS: &[&str] =
+        &["INSERT", "UPDATE", "REPLACE", "DELETE", "CALL", "SET", "SELECT", "DO", "BEGIN", "IF", "LOAD", "WITH"];
     significant_tokens(sql).next().is_some_and(|first| first.is_any(sql, VERBS))
         && sql
             .split(|char: char| !(char.is_alphanumeric() || char == '_'))
@@ -59,7 +61,30 @@ fn is_cryptographic(name: &str) -> bool {
     FUNCTIONS.iter().any(|function| function.eq_ignore_ascii_case(name))
 }
 
-/// The strings and variables among the arguments of such functions. They are secrets whatever their names.
+/// Whether a text calls such a function, also within one of its strings.
+fn calls_cryptography(text: &str) -> bool {
+    let is_of_name = |char: char| char.is_alphanumeric() || char == '_';
+    text.match_indices('(')
+        .filter_map(|(at, _)| text[..at].trim_end().rsplit(|char| !is_of_name(char)).next())
+        .any(is_cryptographic)
+}
+
+/// The statements that a text holds as strings, if they call such a function.
+fn prepared_cryptography(sql: &str) -> Vec<String> {
+    let may_prepare = significant_tokens(sql).next().is_some_and(|it| it.is_any(sql, &["PREPARE", "EXECUTE", "SET"]));
+    let strings = significant_tokens(sql).take_while(|_| may_prepare).filter(|token| token.kind == TokenKind::String);
+    strings.map(|token| token.unquoted(sql, ANY_VERSION).to_string()).filter(|text| calls_cryptography(text)).collect()
+}
+
+/// Whether such a statement gets a value: in its text, by CONCAT, or by USING.
+fn prepares_secret(sql: &str) -> bool {
+    let prepared = prepared_cryptography(sql);
+    let is_given_values = || significant_tokens(sql).any(|token| token.is_any(sql, &["USING", "CONCAT"]));
+    prepared.iter().any(|text| !cryptographic_inputs(text).is_empty()) || !prepared.is_empty() && is_given_values()
+}
+
+/// The literals and variables among the arguments of such functions. They are secrets whatever their names. A short number is
+/// none, as in `SHA2(name, 256)`.
 fn cryptographic_inputs(sql: &str) -> Vec<Token> {
     let (mut inputs, mut depth, mut is_after_name) = (Vec::new(), 0_usize, false);
     for token in significant_tokens(sql) {
@@ -67,7 +92,8 @@ fn cryptographic_inputs(sql: &str) -> Vec<Token> {
             depth += 1;
         } else if token.is_punct(b')') {
             depth = depth.saturating_sub(1);
-        } else if depth > 0 && matches!(token.kind, TokenKind::String | TokenKind::Variable) {
+        } else if depth > 0 && (matches!(token.kind, TokenKind::String | TokenKind::Variable) || is_long_number(token))
+        {
             inputs.push(token);
         }
         is_after_name = token.kind == TokenKind::Word && is_cryptographic(token.text(sql));
@@ -102,12 +128,20 @@ pub(crate) fn is_withheld(sql: &str) -> bool {
 
 /// Whether a text has something that could be a secret: a string that is not empty, a long number, or a comment.
 pub(crate) fn has_literal(sql: &str) -> bool {
-    const SHORTEST_NUMBER: usize = 4;
-    let could_be_one = |token: Token| match token.kind {
-        TokenKind::Number => token.span.range().len() >= SHORTEST_NUMBER,
-        kind => kind == TokenKind::Comment,
-    };
+    let could_be_one = |token: Token| is_long_number(token) || token.kind == TokenKind::Comment;
     literal_ranges(sql).into_iter().any(|place| &sql[place] != "''") || Lexer::new(sql, ANY_VERSION).any(could_be_one)
+}
+
+fn is_long_number(token: Token) -> bool {
+    const SHORTEST: usize = 4;
+    token.kind == TokenKind::Number && token.span.range().len() >= SHORTEST
+}
+
+/// The name of a user variable, in lower case and without quotes.
+fn user_variable(token: Token, sql: &str) -> Option<String> {
+    let name =
+        token.text(sql).strip_prefix('@').filter(|name| token.kind == TokenKind::Variable && !name.starts_with('@'))?;
+    Some(name.trim_matches(['`', '\'', '"']).to_lowercase())
 }
 
 /// From the first string of a text to its last one.
@@ -295,6 +329,12 @@ mod tests {
             ("UPDATE s SET value = 'x' WHERE name = 'smtp_password'", true),
             ("UPDATE u SET card = AES_ENCRYPT(card, 'x')", true),
             ("UPDATE u SET api_token = 'x'", true),
+            ("UPDATE u SET a = ENCODE(a, 0xAB12)", true),
+            ("UPDATE u SET a = KDF(CONCAT(a, x'AB12'), b)", true),
+            ("BEGIN NOT ATOMIC UPDATE u SET a = SHA2(CONCAT(a, 'x'), 256); END", true),
+            ("PREPARE s FROM 'UPDATE u SET a = MD5(CONCAT(a, ''x''))'", true),
+            ("EXECUTE IMMEDIATE 'UPDATE u SET a = SHA1(?)' USING 'x'", true),
+            ("PREPARE s FROM 'UPDATE u SET a = SHA2(a, 256)'", false),
             ("UPDATE u SET password_changed_at = '2020-01-01', bypass = 'x', content_hash = 'y'", false),
             ("ALTER TABLE u ADD password_hash CHAR(64) DEFAULT 'none'", false),
         ] {

@@ -1,14 +1,15 @@
 //! A second start goes on where the first one was refused or killed.
 
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 use galera_schema::sandbox::{Error, Sandbox};
+use mysql_async::prelude::Queryable;
 
 use super::{columns, config, follow_next, ran, script, through};
 use crate::folders::{assert_says, value};
 use crate::referee::snapshot::Snapshot;
 use crate::running::assert_equal;
-use crate::support::{Ran, Test, database, shared};
+use crate::support::{Ran, Test, database, shared, until};
 
 pub fn tests() -> Vec<Test> {
     vec![
@@ -21,6 +22,9 @@ pub fn tests() -> Vec<Test> {
         test!(Full, a_statement_of_every_start_undoes_no_later_one),
         test!(Quick, after_an_error_of_the_tool_and_a_cleanup),
         test!(Quick, calls_and_files_run_once),
+        test!(Full, a_row_change_is_skipped_only_while_the_rows_have_it),
+        test!(Full, a_commit_at_a_kill_is_asked_about),
+        test!(Full, row_changes_that_were_not_recorded_are_asked_about),
         test!(Long, with_repairs_refused_at_each_statement),
         test!(Long, with_repairs_killed_at_each_statement),
         test!(Long, refused_at_each_statement),
@@ -28,8 +32,103 @@ pub fn tests() -> Vec<Test> {
     ]
 }
 
+const AFTER_A_KILL: &str = "has left no checksum";
+
 fn start(sandbox: &Sandbox, options: &[&str], command: &Command) -> Ran {
     ran(through(&config(sandbox, "10s"), options, command))
+}
+
+/// The option that gives this answer to the last question.
+pub(super) fn accepting(asked: &Ran, answer: &str) -> String {
+    let option = asked.stderr.split('`').rfind(|piece| piece.starts_with(&format!("--accept {answer}@")));
+    option.unwrap_or_else(|| panic!("nothing was asked: {}", asked.stderr)).replace(' ', "=")
+}
+
+async fn a_row_change_is_skipped_only_while_the_rows_have_it() -> Result<(), Error> {
+    let sandbox = shared().await;
+    database(&sandbox, "taken_back").await;
+    let by_hand = async |sql| sandbox.nodes()[0].execute_in("taken_back", sql).await;
+    let prices = async || value(&sandbox, "select group_concat(price order by id) from taken_back.item").await;
+    by_hand(
+        "create table item (id int primary key, price int, code int); insert into item values (1, 5, 1), (2, 6, 1)",
+    )
+    .await?;
+    let tool =
+        script(&sandbox, "taken_back", "update item set price = price * 100; alter table item add unique (code)");
+    start(&sandbox, &[], &tool).expect_code(1);
+
+    // Neither another column nor a new row speaks against the change.
+    by_hand("update item set code = 2; insert into item values (3, 7, 3)").await?;
+    assert_says(&start(&sandbox, &[], &tool).expect_code(1), &["an earlier start has run them: 1"]);
+    assert_eq!(prices().await?, "500,600,7");
+
+    by_hand("update item set price = price / 100 where id < 3").await?;
+    let mut answer = String::new();
+    // The start that has asked does not vouch for the rows that it has found.
+    for _ in 0..2 {
+        let asked = start(&sandbox, &[], &tool).expect_code(1);
+        assert_says(&asked, &["not seen to be as it has left them"]);
+        answer = accepting(&asked, "run-again");
+    }
+    start(&sandbox, &[&answer], &tool).expect_code(1);
+    by_hand("update item set code = id").await?;
+    // The answer is still on the command line, and does not run the change a third time.
+    start(&sandbox, &[&answer], &tool).expect_code(0);
+    assert_eq!(prices().await?, "500,600,700");
+    Ok(())
+}
+
+async fn a_commit_at_a_kill_is_asked_about() -> Result<(), Error> {
+    let sandbox = shared().await;
+    database(&sandbox, "at_a_kill").await;
+    let node = &sandbox.nodes()[0];
+    let made = "create table first (n int primary key); create table log (id int auto_increment primary key, n int)";
+    node.execute_in("at_a_kill", made).await?;
+    let mut conn = node.connect().await?;
+    conn.query_drop("begin; select 1 from at_a_kill.log for update").await.unwrap();
+    let tool = script(&sandbox, "at_a_kill", "insert into first values (1); insert into log (n) values (2)");
+    let mut killed = through(&config(&sandbox, "10s"), &[], &tool).stderr(Stdio::null()).spawn().unwrap();
+    let waiting = "select count(*) from information_schema.innodb_trx where trx_state = 'LOCK WAIT'";
+    until("the second INSERT waits", async || {
+        // InnoDB refreshes that table only after 0.1 s without a read.
+        tokio::time::sleep(std::time::Duration::from_millis(150)).await;
+        node.value(waiting).await.unwrap().as_deref() == Some("1")
+    })
+    .await;
+    killed.kill().unwrap();
+    killed.wait().unwrap();
+    conn.query_drop("rollback").await.unwrap();
+    let rows = async || value(&sandbox, "select group_concat(n order by n) from at_a_kill.log").await.unwrap();
+    until("it has committed after the kill", async || rows().await == "2").await;
+
+    let mut answers = Vec::new();
+    for words in [AFTER_A_KILL, "unknown whether it was committed"] {
+        let asked = start(&sandbox, &Vec::from_iter(answers.iter().map(String::as_str)), &tool).expect_code(1);
+        assert_says(&asked, &[words]);
+        answers.push(accepting(&asked, "pass-over"));
+    }
+    start(&sandbox, &[&answers[0], &answers[1]], &tool).expect_code(0);
+    assert_eq!(rows().await, "2");
+    Ok(())
+}
+
+async fn row_changes_that_were_not_recorded_are_asked_about() -> Result<(), Error> {
+    let sandbox = shared().await;
+    database(&sandbox, "many").await;
+    let made =
+        "create table t (id int primary key, n int, old int); insert into t values (1, 0, 0); create table u like t";
+    sandbox.nodes()[0].execute_in("many", made).await?;
+    // What is rolled back counts towards the limit too, and costs no commits.
+    let filler = "delete from u;".repeat(2_000);
+    let sql =
+        format!("begin; {filler} rollback; update t set n = n + 1; update t set n = n + 2; alter table t drop old");
+    let tool = script(&sandbox, "many", &sql);
+    start(&sandbox, &[], &tool).expect_code(1);
+    let asked = start(&sandbox, &["--yes"], &tool).expect_code(1);
+    assert_says(&asked, &["more row changes to this table than are recorded"]);
+    start(&sandbox, &["--yes", &accepting(&asked, "pass-over")], &tool).expect_code(0);
+    assert_eq!(value(&sandbox, "select n from many.t").await?, "3");
+    Ok(())
 }
 
 async fn after_row_changes_and_an_implicit_index() -> Result<(), Error> {
@@ -182,6 +281,10 @@ async fn at_each_statement(stop: &'static str) -> Result<(), Error> {
         let mut tool = Command::new("/bin/sh");
         tool.args(["-c", TOOL, "tool"]).arg(sandbox.app_cnf()).arg(name).arg(folder.path());
         let ran = start(&sandbox, &["--yes"], &tool);
+        if ran.stderr.contains(AFTER_A_KILL) {
+            assert!(stop.contains("kill"), "at {stop_at:?}: {}", ran.stderr);
+            return start(&sandbox, &["--yes", &accepting(&ran, "pass-over")], &tool);
+        }
         // Each step begins with the same UPDATE, so after a stop between two steps it is asked about.
         if ran.stderr.contains("may have run already") {
             assert!(stop_at.is_none_or(|at| at % 10 == 1), "at {stop_at:?}: {}", ran.stderr);
@@ -298,6 +401,11 @@ async fn with_repairs(stop: &'static str) -> Result<(), Error> {
         let tool = MarkingTool::on(&sandbox, name).await?;
         let up = |stop_at: Option<usize>| {
             let ran = tool.run(&["--yes"], &["up"], &steps(stop_at));
+            if ran.stderr.contains(AFTER_A_KILL) {
+                assert!(stop.contains("kill"), "at {stop_at:?}: {}", ran.stderr);
+                tool.run(&[], &["force", &((stop_at.unwrap_or(30) - 1) / 10).to_string()], &[]).expect_code(0);
+                return tool.run(&["--yes", &accepting(&ran, "pass-over")], &["up"], &steps(stop_at));
+            }
             if let Some(at) = stop_at.filter(|at| at % 10 == 1 && ran.stderr.contains("may have run already")) {
                 tool.run(&[], &["force", &(at / 10).to_string()], &[]).expect_code(0);
                 let answer = ran.stderr.rsplit("--accept ").next().and_then(|rest| rest.split(' ').next()).unwrap();
@@ -354,8 +462,7 @@ async fn after_an_error_of_the_tool_and_a_cleanup() -> Result<(), Error> {
     let mut answer = String::new();
     // The doubt stays until it is answered.
     for _ in 0..2 {
-        let asked = tool.run(&[], &["up"], &step(2)).expect_code(1).stderr;
-        answer = asked.split('`').rfind(|piece| piece.starts_with("--accept pass-over@")).unwrap().replace(' ', "=");
+        answer = accepting(&tool.run(&[], &["up"], &step(2)).expect_code(1), "pass-over");
         repair();
     }
     tool.run(&[&answer], &["up"], &step(2)).expect_code(0);

@@ -391,8 +391,12 @@ async fn a_second_attempt_changes_the_rows_once() -> Result<(), Error> {
     let _open = killed.session(&["SET AUTOCOMMIT = 0", ADD_ONE]).await;
     killed.migrate.kill().unwrap();
     killed.exit(0);
+    // The killed start has left no checksum of its rows.
+    let asking = Deploy::start(&sandbox, "tx_again", &NO_ROLLBACK);
+    assert_eq!(error_code(asking.session(&[]).await.query_drop(ADD_ONE).await), Some(NEEDS_ANSWER));
+    let answer = super::restart::accepting(&asking.exit(1), "pass-over");
     for end in ["ROLLBACK", "COMMIT"] {
-        let deploy = Deploy::start(&sandbox, "tx_again", &NO_ROLLBACK);
+        let deploy = Deploy::start(&sandbox, "tx_again", &[NO_ROLLBACK[0], NO_ROLLBACK[1], &answer]);
         let mut tool = deploy.session(&["SET AUTOCOMMIT = 0"]).await;
         assert_eq!(error_code(tool.query_drop("DELETE FROM t WHERE v = 2").await), Some(NEEDS_ANSWER));
         send(&mut tool, &[ADD_ONE, end]).await;

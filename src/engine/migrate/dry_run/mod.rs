@@ -109,7 +109,7 @@ impl<'a> DryRun<'a> {
                 let _ = client.send(Ok(answer));
             }
             Request::Repeats(repetition, client) => {
-                let _ = client.send(Ok(self.decide_skip_or_rerun(&repetition, endpoint)));
+                let _ = client.send(Ok(self.decide_skip_or_rerun(&repetition, endpoint).await));
             }
             Request::Weigh(Weighing::Size(table, client)) => {
                 let _ = client.send(size_of(&self.foresight.throwaway, &self.server.node(), &table).await);
@@ -177,7 +177,10 @@ impl<'a> DryRun<'a> {
     }
 
     /// Decides by `--accept` whether a repeated statement is rerun. Without an answer it is skipped, and the question is reported.
-    fn decide_skip_or_rerun(&mut self, repetition: &Repetition, endpoint: &Endpoint) -> Answer {
+    async fn decide_skip_or_rerun(&mut self, repetition: &Repetition, endpoint: &Endpoint) -> Answer {
+        if Box::pin(doubt::is_confirmed_by_rows(self.foresight.connector, endpoint, repetition)).await {
+            return Answer::PassOver;
+        }
         let answer = self.given_answer(doubt::question(repetition, endpoint)).unwrap_or(Answer::PassOver);
         endpoint.run_once().apply_answer(&repetition.database, repetition.place, repetition.doubt, answer);
         answer
@@ -219,7 +222,9 @@ impl<'a> DryRun<'a> {
         }
         self.foresight.follow(change, &session, &plan, reply.counts().map_or(0, |(rows, _)| rows));
         let in_doubt = resent.doubtful_repetition();
-        if in_doubt.is_some_and(|repetition| self.decide_skip_or_rerun(&repetition, endpoint) == Answer::PassOver) {
+        if let Some(repetition) = in_doubt
+            && self.decide_skip_or_rerun(&repetition, endpoint).await == Answer::PassOver
+        {
             return pass_over();
         }
         Box::pin(self.sources.note(care, change.dialect)).await;

@@ -621,6 +621,7 @@ impl CallExpander {
         let shown = rows.first().map(|row| Ok::<_, ClusterError>((row.get(1)?, row.get(2)?)));
         let (mode, text): (String, Option<String>) = shown.transpose()?.unwrap_or_default();
         let text = text.ok_or_else(|| NotFollowed::unclear("The account may not read the procedure's definition."))?;
+        crate::sql::secrets::collect_routine(&text);
         let dialect = dialect.with_sql_mode(&mode);
         self.procedures.insert(key.clone(), (text.clone(), dialect));
         self.modes.insert(key, mode.clone());

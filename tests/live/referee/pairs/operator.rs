@@ -56,7 +56,11 @@ pub async fn operate(cluster: &Sandbox, case: &Case) -> Result<Story, Trouble> {
     let (mut attempts, mut fault) = (Vec::new(), case.get("fault").map(str::parse).transpose()?);
     let mut next = Some(first.clone());
     let answer = case.get("may ask").filter(|code| code.ends_with("-values")).unwrap_or("recompute-values");
-    while let Some(words) = next.filter(|_| attempts.len() < MOST_COMMANDS) {
+    let may_go_on = |attempts: &[Attempt]| {
+        let others = attempts.iter().filter(|it| it.answer_on_rows().is_none());
+        others.count() < MOST_COMMANDS && attempts.len() < 2 * MOST_COMMANDS
+    };
+    while let Some(words) = next.filter(|_| may_go_on(&attempts)) {
         if attempts.len() == 1 && !case.client.is_empty() {
             tokio::time::sleep(STANDSTILL).await;
         }
@@ -145,6 +149,12 @@ impl Attempt {
         self.ran.code != 0 && self.says(&format!("{RECOMPUTE}@"))
     }
 
+    /// The answer, if a second start has asked whether the rows still have a change. Nobody here takes one back.
+    fn answer_on_rows(&self) -> Option<&str> {
+        let (_, rest) = self.ran.stderr.rsplit_once("If the rows still have it")?;
+        rest.split('`').find_map(|piece| piece.strip_prefix("--accept ")).filter(|_| self.ran.code != 0)
+    }
+
     /// It has asked something whose answer must leave the rows exact.
     pub fn asks_before_chunks(&self) -> bool {
         self.ran.code != 0 && !self.was_hit && CHUNK_QUESTIONS.iter().any(|code| self.says(&format!("--accept {code}")))
@@ -180,6 +190,7 @@ impl Attempt {
             // `resume` finishes one statement, and the tool must send the others.
             0 if under_migrate && self.is("resume") => Some(first.to_vec()),
             0 => None,
+            _ if let Some(answer) = self.answer_on_rows() => Some(with_answer(&self.words, answer)),
             _ if self.leaves_question_to_tool() => Some(first.to_vec()),
             _ if self.asks() => words(&format!("resume --yes --accept {answer}")),
             _ if self.asks_tool() => Some(with_answer(first, answer)),
