@@ -10,7 +10,7 @@ use crate::endpoint::{Change, Endpoint, Reply};
 use crate::engine::Signals;
 use crate::engine::apply::safeguard::write_hold::Exposed;
 use crate::engine::runtime::reporter::Listener;
-use crate::failure::Failure;
+use crate::failure::{ExitCode, Failure};
 use crate::ordering::CLUSTER_HANG;
 use crate::plan::{COPIED_MEANWHILE, DATA_LOSS, Method, Plan, PlannedStatement, WRITE_STALL};
 use crate::report::run::one_line;
@@ -53,7 +53,7 @@ impl Migration<'_> {
         Ok(Box::pin(hold.during(called)).await.map_err(broken_session_failure)?)
     }
 
-    /// The plan, and the writes that the caller must hold if it `can_hold` any. `None` if it cannot be planned. The server has a
+    /// The plan, and the writes that the caller must hold if it `can_hold` any. `None` if it cannot be read. The server has a
     /// better error for that.
     async fn plan_and_ask(
         &mut self,
@@ -64,7 +64,10 @@ impl Migration<'_> {
         signals: &mut Signals,
     ) -> Result<Option<(Plan, Exposed)>, ClientError> {
         let (sql, id) = (&change.sql, statement_id(session.default_database(), &change.sql, change.dialect));
-        let Ok(planned) = self.plan(endpoint, session, sql, &id).await else { return Ok(None) };
+        let planned = match self.plan(endpoint, session, sql, &id).await {
+            Err(failure) if failure.code == ExitCode::Usage => return Ok(None),
+            planned => planned?,
+        };
         session.refuse_settings_of_one_node(&planned.plan)?;
         let known = (&planned.plan, self.shortcut.as_ref().map(|shortcut| &shortcut.tables));
         let (exposed, hang) =

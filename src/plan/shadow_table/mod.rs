@@ -32,8 +32,8 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-pub use foreign_keys::{KeyNames, KeyStage, Link, ShadowLink};
 pub(crate) use foreign_keys::parent_of;
+pub use foreign_keys::{KeyNames, KeyStage, Link, ShadowLink};
 pub(in crate::plan) use foreign_keys::{joins_alike, newly_cascading_parents};
 pub use keyless::Keyless;
 pub use late_indexes::LateIndexes;
