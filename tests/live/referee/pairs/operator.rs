@@ -150,7 +150,7 @@ impl Attempt {
     }
 
     /// The answer, if a second start has asked whether the rows still have a change. Nobody here takes one back.
-    fn answer_on_rows(&self) -> Option<&str> {
+    pub fn answer_on_rows(&self) -> Option<&str> {
         let (_, rest) = self.ran.stderr.rsplit_once("If the rows still have it")?;
         rest.split('`').find_map(|piece| piece.strip_prefix("--accept ")).filter(|_| self.ran.code != 0)
     }

@@ -204,6 +204,8 @@ impl Hearing<'_> {
         attempt.ran.code == 0
             || attempt.was_hit
             || attempt.asks_before_chunks()
+            // A kill leaves no checksum of the rows, and a client changes it.
+            || (attempt.answer_on_rows().is_some() && (after_fault || !self.case.client.is_empty()))
             || (attempt.asks() && self.case.get("may ask").is_some())
             || (after_fault && attempt.ran.code == 6 && attempt.says(WRITTEN_PAST_FENCE))
             // `migrate` can only ask about a statement by refusing it. Its `Next:` holds the answer.
