@@ -11,6 +11,7 @@ pub fn tests() -> Vec<Test> {
         test!(Full, no_output_has_a_planted_secret),
         test!(Full, a_finished_run_keeps_no_value),
         test!(Full, a_key_is_not_stored_while_a_run_is_stopped),
+        test!(Full, a_key_in_a_variable_is_read_from_the_file_again),
         test!(Full, a_finished_command_of_migrate_keeps_no_value),
     ]
 }
@@ -151,6 +152,27 @@ async fn a_key_is_not_stored_while_a_run_is_stopped() -> Result<(), Error> {
     let stopped = in_shop(&sandbox, &["apply", "--yes", &file]).expect_code(6);
     assert_lacks_secret(&(journal(&sandbox).await + &stopped.stdout + &stopped.stderr));
     schema(&sandbox, &["abort", "--yes"]).expect_code(0);
+    Ok(())
+}
+
+async fn a_key_in_a_variable_is_read_from_the_file_again() -> Result<(), Error> {
+    let sandbox = shared().await;
+    database(&sandbox, "shop").await;
+    sandbox.nodes()[0].execute_in("shop", PEOPLE).await?;
+    let sql = format!(
+        "SET @salt = '{SECRET}'; UPDATE person SET card = MD5(CONCAT(id, @salt)); CREATE TABLE sealed (id INT PRIMARY KEY) \
+         SELECT id, SHA1(CONCAT(id, '{SECRET}')) AS seal FROM person; INSERT INTO person (id, card) VALUES (2, MD5(@salt))"
+    );
+    let folder = Folder::of(&[]);
+    let file = folder.write(("salt.sql", &sql));
+    let stopped = in_shop(&sandbox, &["apply", "--yes", &file]).expect_code(6);
+    assert_lacks_secret(&(journal(&sandbox).await + &stopped.stdout + &stopped.stderr));
+    sandbox.nodes()[0].execute_in("shop", "DELETE FROM person WHERE id = 2").await?;
+    std::fs::remove_file(&file).unwrap();
+    assert_says(&schema(&sandbox, &["resume", "--yes"]).expect_code(6), &["may contain a secret"]);
+    folder.write(("salt.sql", &sql));
+    schema(&sandbox, &["resume", "--yes"]).expect_code(0);
+    assert_eq!(value(&sandbox, &format!("SELECT card = MD5('{SECRET}') FROM shop.person WHERE id = 2")).await?, "1");
     Ok(())
 }
 

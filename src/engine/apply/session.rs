@@ -13,15 +13,32 @@ use super::context::{Context, failed_by};
 use super::nodes::Nodes;
 use crate::cluster::{ClusterError, Session, quote_name};
 use crate::engine::runtime::active_run::ActiveRun;
-use crate::plan::{OWN_SESSION_VARIABLE, Plan, PlannedStatement};
+use crate::plan::{OWN_SESSION_VARIABLE, Plan, PlannedStatement, SessionStep};
 use crate::run::{Answer, Fault, FaultKind};
 use crate::server_error;
 use crate::sql::hex_text;
+
+/// Marks a saved script that leaves its secret variables to the migration's own SETs, which `resume` reads from the file.
+const WITHOUT_SECRETS: &str = "/* without secrets */ ";
 
 /// The journal table that saves session variables for a resume. A run's row is deleted when the run ends.
 const SAVED: &str = crate::cluster::journal::SAVED_SESSION_TABLE;
 const SAVED_COLUMNS: &str =
     "run varchar(40) NOT NULL PRIMARY KEY, done int unsigned NOT NULL, row_count bigint NOT NULL, script longblob";
+
+fn steps_up_to(plan: &Plan, statement: usize) -> impl Iterator<Item = &SessionStep> {
+    plan.statements.iter().filter(move |it| it.index <= statement).flat_map(|it| &it.source.steps)
+}
+
+/// Whether a new session gets a user variable back by running the constant SETs up to statement `done` again. `name` is in lower case.
+fn is_set_by_constants(plan: &Plan, done: usize, name: &str) -> bool {
+    let names_it = |sql: &str| sql.contains('@') && sql.to_lowercase().contains(name);
+    let may_assign = |it: &PlannedStatement| {
+        it.rows().is_some_and(|rows| rows.routine.is_some() || it.execute.contains(":=") && names_it(&it.execute))
+    };
+    let steps = Vec::from_iter(steps_up_to(plan, done).filter(|step| names_it(&step.sql)));
+    !steps.is_empty() && steps.iter().all(|step| step.constant) && !plan.statements.iter().any(may_assign)
+}
 
 impl MigrationSession {
     /// The queries `then` are sent ahead.
@@ -124,6 +141,8 @@ impl MigrationSession {
             return Ok(new);
         };
         new.advance(plan, done, done).await?;
+        let has_all_steps = steps_up_to(plan, done).all(|step| !step.sql.is_empty());
+        let script = script.filter(|script| has_all_steps || !script.starts_with(WITHOUT_SECRETS));
         let script = script.or_else(|| cx.session.secret.get(&done).cloned());
         new.session.query(&script.ok_or_else(text_not_journaled_error)?).await?;
         Ok(Self { row_count, ..new })
@@ -142,10 +161,15 @@ impl MigrationSession {
             return Ok(());
         }
         let values = self.values().await?;
-        let script = if values.has_secret { "NULL".to_owned() } else { hex_text(&values.script) };
+        let is_withheld = values.secret_names.iter().any(|name| !is_set_by_constants(cx.plan, self.done, name));
+        let script = match values.secret_names.is_empty() {
+            true => hex_text(&values.script),
+            false if is_withheld => "NULL".to_owned(),
+            false => hex_text(&format!("{WITHOUT_SECRETS}{}", values.public_script)),
+        };
         let (table, run, Self { done, row_count, .. }) = (table(&cx.run), hex_text(cx.run.id()), &self);
         self.session.query(&format!("REPLACE INTO {table} VALUES ({run}, {done}, {row_count}, {script})")).await?;
-        if values.has_secret {
+        if is_withheld {
             cx.session.secret.insert(self.done, values.script);
         }
         Ok(())

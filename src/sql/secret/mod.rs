@@ -18,7 +18,11 @@ const TABLE_DDL_VERBS: &[&str] = &["ALTER", "CREATE", "DROP", "RENAME", "TRUNCAT
 
 /// Whether the text of a statement may hold a secret. Rather yes than no.
 pub(crate) fn may_hold_secret(sql: &str) -> bool {
-    has_secret_keyword(sql) || writes_secret_column(sql) || prepares_secret(sql) || known::contains_known_secret(sql)
+    has_secret_keyword(sql)
+        || writes_secret_column(sql)
+        || prepares_secret(sql)
+        || defines_secret(sql)
+        || known::contains_known_secret(sql)
 }
 
 /// The part of [`may_hold_secret`] that decides what goes into the digests of a journal. It must never change.
@@ -40,6 +44,13 @@ fn writes_secret_column(sql: &str) -> bool {
             .map(names_secret)
             .max()
             .is_some_and(|is_named| is_named || !cryptographic_inputs(sql).is_empty())
+}
+
+/// Whether a CREATE gives a literal to a function for encryption or hashing, in a query or in the body of a program.
+fn defines_secret(sql: &str) -> bool {
+    significant_tokens(sql).next().is_some_and(|first| first.is_word(sql, "CREATE"))
+        && calls_cryptography(sql)
+        && cryptographic_inputs(sql).iter().any(|token| token.kind != TokenKind::Variable)
 }
 
 /// Whether a function encrypts or hashes.
@@ -84,7 +95,7 @@ fn prepares_secret(sql: &str) -> bool {
 }
 
 /// The literals and variables among the arguments of such functions. They are secrets whatever their names. A short number is
-/// none, as in `SHA2(name, 256)`.
+/// none, as in `SHA2(name, 256)`, and neither is a separator, as in `MD5(CONCAT(a, '-', b))`.
 fn cryptographic_inputs(sql: &str) -> Vec<Token> {
     let (mut inputs, mut depth, mut is_after_name) = (Vec::new(), 0_usize, false);
     for token in significant_tokens(sql) {
@@ -92,13 +103,21 @@ fn cryptographic_inputs(sql: &str) -> Vec<Token> {
             depth += 1;
         } else if token.is_punct(b')') {
             depth = depth.saturating_sub(1);
-        } else if depth > 0 && (matches!(token.kind, TokenKind::String | TokenKind::Variable) || is_long_number(token))
+        } else if depth > 0
+            && (matches!(token.kind, TokenKind::String | TokenKind::Variable) || is_long_number(token))
+            && !is_separator(token, sql)
         {
             inputs.push(token);
         }
         is_after_name = token.kind == TokenKind::Word && is_cryptographic(token.text(sql));
     }
     inputs
+}
+
+fn is_separator(token: Token, sql: &str) -> bool {
+    const LONGEST_WITH_QUOTES: usize = 4;
+    let text = token.text(sql);
+    token.kind == TokenKind::String && text.len() <= LONGEST_WITH_QUOTES && !text.contains(char::is_alphanumeric)
 }
 
 /// Whether a name is that of a secret itself, as `smtp_password` is and `password_changed_at` is not.
@@ -328,6 +347,9 @@ mod tests {
             ("INSERT INTO u (name, PasswordHash) VALUES ('a', 'x')", true),
             ("UPDATE s SET value = 'x' WHERE name = 'smtp_password'", true),
             ("UPDATE u SET card = AES_ENCRYPT(card, 'x')", true),
+            ("UPDATE u SET h = MD5(CONCAT(id, '-', name))", false),
+            ("CREATE TABLE c SELECT AES_ENCRYPT(card, 'x') AS card FROM u", true),
+            ("CREATE PROCEDURE p() UPDATE u SET card = AES_ENCRYPT(card, 'x')", true),
             ("UPDATE u SET api_token = 'x'", true),
             ("UPDATE u SET a = ENCODE(a, 0xAB12)", true),
             ("UPDATE u SET a = KDF(CONCAT(a, x'AB12'), b)", true),

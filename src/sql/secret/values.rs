@@ -53,9 +53,14 @@ impl Values {
         let statements = BTreeSet::from_iter(
             texts.iter().filter(|(member, _)| STATEMENT_MEMBERS.contains(member)).map(|(_, text)| *text),
         );
-        for sql in statements.iter().filter(|sql| sql.contains('@')) {
-            let read = values.classify(sql).into_iter().filter(|(_, place)| *place == Place::Setting);
-            values.setting_variables.extend(read.filter_map(|(token, _)| user_variable(token, sql)));
+        // Each round follows the variables one assignment further back.
+        let mut known = None;
+        while known != Some(values.setting_variables.len()) {
+            known = Some(values.setting_variables.len());
+            for sql in statements.iter().filter(|sql| sql.contains('@')) {
+                let read = values.classify(sql).into_iter().filter(|(_, place)| *place == Place::Setting);
+                values.setting_variables.extend(read.filter_map(|(token, _)| user_variable(token, sql)));
+            }
         }
         let inverses = texts.iter().filter(|(member, _)| INVERSE_MEMBERS.contains(member));
         for (sql, is_inverse) in statements.iter().map(|sql| (*sql, false)).chain(inverses.map(|it| (it.1, true))) {
@@ -163,7 +168,12 @@ impl Values {
             if std::mem::take(&mut begins) {
                 // The body of a stored program has further statements.
                 if token.is_word(sql, "CREATE") {
-                    placed.extend(all[at..].iter().map(|token| (*token, Place::Definition)));
+                    // The query of a CREATE TABLE gives rows.
+                    let is_table = all[at..].iter().take(5).any(|token| token.is_word(sql, "TABLE"));
+                    let query = all[at..].iter().position(|token| is_table && token.is_word(sql, "SELECT"));
+                    let (definition, query) = all[at..].split_at(query.unwrap_or(all.len() - at));
+                    placed.extend(definition.iter().map(|token| (*token, Place::Definition)));
+                    placed.extend(query.iter().map(|token| (*token, Place::Value)));
                     break;
                 }
                 let is_definition = token.is_any(sql, DEFINITION_VERBS);
@@ -297,6 +307,10 @@ mod tests {
                 "CREATE PROCEDURE p() BEGIN DO 0; SET @a = 'x'; END",
                 "CREATE PROCEDURE p() BEGIN DO 0; SET @a = 'x'; END",
             ),
+            (
+                "CREATE TABLE t (a TEXT DEFAULT 'x') SELECT 'y' AS a",
+                "CREATE TABLE t (a TEXT DEFAULT 'x') SELECT '***' AS a",
+            ),
             ("UPDATE t SET a = 'cut of", "UPDATE t SET a = '***'"),
         ] {
             assert_eq!(masked(json!({ "sql": sql }))["sql"], expected);
@@ -306,7 +320,7 @@ mod tests {
     #[test]
     fn revert_keeps_its_inverse_and_its_time_zone() {
         let stored = json!({
-            "session": ["SET @zone = '+02:00'", "SET time_zone = @zone"],
+            "session": ["SET @z = '+02:00'", "SET @y = @z", "SET time_zone = @y"],
             "way_back": { "sql": "SET @x = 'old'; ALTER TABLE t ALTER a SET DEFAULT 'old'" },
         });
         assert_eq!(masked(stored.clone()), stored);

@@ -15,8 +15,9 @@ pub(crate) struct SavedValues {
     /// The SET statement. It reads the same in every `sql_mode`.
     pub(crate) script: String,
     pub(crate) last_id: u64,
-    /// Whether a variable's name or value looks like a secret.
-    pub(crate) has_secret: bool,
+    /// The same without the variables whose name or value looks like a secret, and the names of those.
+    pub(crate) public_script: String,
+    pub(crate) secret_names: Vec<String>,
 }
 
 impl SavedValues {
@@ -32,10 +33,11 @@ impl SavedValues {
     pub(crate) fn of(names: &Texts, values: &Texts) -> Self {
         let row = values.first().map(Vec::as_slice).unwrap_or_default();
         let last_id = row.first().and_then(|id| id.as_deref()?.parse().ok()).unwrap_or(0);
-        let mut saved = Self { script: format!("SET SESSION last_insert_id = {last_id}"), last_id, has_secret: false };
+        let script = format!("SET SESSION last_insert_id = {last_id}");
+        let mut saved = Self { public_script: script.clone(), script, last_id, secret_names: Vec::new() };
         for ((name, kind), value) in variables(names).zip(row.get(1..).unwrap_or_default().chunks(3)) {
             let [Some(hex), Some(charset), Some(collation)] = value else {
-                saved.script.push_str(&format!(", @{} = NULL", quote_name(name)));
+                saved.assign(name, "NULL", false);
                 continue;
             };
             let bytes = (0..hex.len() / 2).filter_map(|at| u8::from_str_radix(hex.get(2 * at..2 * at + 2)?, 16).ok());
@@ -48,10 +50,18 @@ impl SavedValues {
                 "DOUBLE" => format!("CAST({text} AS DOUBLE)"),
                 _ => format!("_{charset} x'{hex}' COLLATE {}", quote_name(collation)),
             };
-            saved.has_secret |= may_hold_secret(&format!("SET @{name} = ''")) || may_hold_secret(&text);
-            saved.script.push_str(&format!(", @{} = {literal}", quote_name(name)));
+            saved.assign(name, &literal, may_hold_secret(&format!("SET @{name} = ''")) || may_hold_secret(&text));
         }
         saved
+    }
+
+    fn assign(&mut self, name: &str, literal: &str, is_secret: bool) {
+        let assignment = format!(", @{} = {literal}", quote_name(name));
+        self.script += &assignment;
+        match is_secret {
+            true => self.secret_names.push(name.to_lowercase()),
+            false => self.public_script += &assignment,
+        }
     }
 }
 
