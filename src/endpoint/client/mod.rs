@@ -26,7 +26,7 @@ use pump::pump;
 use writes::Writes;
 
 use super::backend::BackendConnection;
-use super::classify::{Intent, Prepared, may_read_rows};
+use super::classify::{Intent, Prepared, may_hold_ddl, may_read_rows};
 use super::response::{Form, Kind, Response};
 use super::transaction::{End, Transaction};
 use super::{EndpointState, Registration, Trial, dry_run};
@@ -250,7 +250,7 @@ impl Client {
         self.transaction.note(asked, may_read_rows(text, asked, self.dialect));
         self.transaction.follow_savepoint(text, asked, self.dialect);
         self.follow_writes(text, asked);
-        if *asked == Intent::Call {
+        if may_hold_ddl(text, asked, self.dialect) {
             self.shared.note_call();
         }
         self.may_have_temporary_tables |= matches!(asked, Intent::Call | Intent::Temporary);

@@ -3,12 +3,13 @@
 //! It is *settled* when the tool commits too. After a rollback or a disconnect a fill of new columns is reset. Any other rows are
 //! *stranded*: the tool believes that they are unchanged, so a corrected migration would change them twice.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
 use crate::dml::{self, Change, Verb};
-use crate::sql::{Dialect, TableName, quote_name};
+use crate::sql::{Dialect, TableName, quote_name, tokens};
 
 /// A statement whose chunks have committed before the tool's transaction.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -54,6 +55,9 @@ pub struct Target {
     tables: Vec<TableName>,
     /// Empty for whole rows.
     columns: Vec<String>,
+    /// The other words of an UPDATE. The columns from which it computes its values are among them.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    mentions: BTreeSet<String>,
 }
 
 impl Target {
@@ -78,13 +82,16 @@ impl Target {
         let mut target = Self::whole_rows(database, tables);
         if change.is_some_and(|change| change.verb == Verb::Update) {
             target.columns = dml::updated_columns(Verb::Update, sql, dialect).unwrap_or_default();
+            let names = tokens(sql, dialect).into_iter().filter(|token| token.is_name());
+            let names = names.map(|token| token.unquoted(sql, dialect).to_lowercase());
+            target.mentions = names.filter(|name| !target.columns.contains(name)).collect();
         }
         target
     }
 
     pub(crate) fn whole_rows(database: &str, tables: impl IntoIterator<Item = TableName>) -> Self {
         let lower = |name: TableName| TableName::new(name.database.to_lowercase(), name.table.to_lowercase());
-        Self { database: database.to_owned(), tables: tables.into_iter().map(lower).collect(), columns: Vec::new() }
+        Self { database: database.to_owned(), tables: tables.into_iter().map(lower).collect(), ..Self::default() }
     }
 
     pub(crate) fn tables(&self) -> &[TableName] {
@@ -93,6 +100,11 @@ impl Target {
 
     pub(crate) fn columns(&self) -> &[String] {
         &self.columns
+    }
+
+    /// Whether an UPDATE may read a column that it does not set.
+    pub(crate) fn may_read(&self, column: &str) -> bool {
+        self.mentions.contains(&column.to_lowercase())
     }
 
     /// Whether both may write the same column.

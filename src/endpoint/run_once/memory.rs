@@ -91,6 +91,9 @@ pub(crate) struct TableChecksum {
     /// The primary key, if only some columns are covered. Empty for whole rows.
     pub(crate) key: Vec<String>,
     pub(crate) columns: Vec<String>,
+    /// The columns from which those were computed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) sources: Vec<String>,
     /// The rows above this key are not covered.
     pub(crate) last_key: Option<i64>,
     pub(crate) checksum: String,

@@ -17,7 +17,7 @@ use crate::engine::{Signals, planner};
 use crate::event::Event;
 use crate::plan::check::Finding;
 use crate::plan::{LARGE_WRITE_SET, Method, NO_ROLLBACK, Plan};
-use crate::sql::TableName;
+use crate::sql::{TableName, is_withheld};
 use crate::text::thousands;
 
 /// How the plan and this file begin to say why a statement runs whole.
@@ -51,6 +51,16 @@ pub(super) fn why_rollback_needs_it_whole(plan: &Plan, expects_rollback: bool, i
     let could_be_chunked = plan.statements.iter().any(is_chunkable) || question_on_chunks(id, "", plan).is_some();
     (expects_rollback && could_be_chunked && reset_of(plan).is_none() && !plan.accepts(NO_ROLLBACK)).then(|| {
         format!("It runs whole, so that the tool can roll it back. `--accept {NO_ROLLBACK}@{id}` takes chunks instead, which stay.")
+    })
+}
+
+/// The same for a statement that the journal cannot keep. If its chunks stopped half-way, no second start could finish it.
+fn why_secret_needs_it_whole(plan: &Plan, sql: &str, id: &str) -> Option<String> {
+    (is_withheld(sql) && plan.statements.iter().any(is_chunkable) && !plan.accepts(NO_ROLLBACK)).then(|| {
+        format!(
+            "It runs whole, because it may hold a secret, so the journal cannot keep it for a second start. \
+             `--accept {NO_ROLLBACK}@{id}` takes chunks instead, which stay if it stops."
+        )
     })
 }
 
@@ -103,6 +113,9 @@ impl Migration<'_> {
                 Err(failure) => return Ok(Reply::hand_back(format!("It could not be planned. {}", failure.message))),
             };
             if let Some(why) = why_rollback_needs_it_whole(&planned.plan, change.expects_rollback, &id) {
+                return Ok(Reply::hand_back(why));
+            }
+            if let Some(why) = why_secret_needs_it_whole(&planned.plan, sql, &id) {
                 return Ok(Reply::hand_back(why));
             }
             let Some(question) = question_on_chunks(&id, sql, &planned.plan.shown()) else { break planned };

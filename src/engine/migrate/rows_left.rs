@@ -3,7 +3,8 @@
 //! A failed start ends with a checksum of what its row changes have written. The second start computes it again when such a
 //! statement arrives. A service can wait for hours before that, and most starts need no checksum at all.
 //!
-//! For an UPDATE the checksum covers the key and the assigned columns, without the rows that have only NULL there or that lie above
+//! For an UPDATE the checksum covers the key, the assigned columns and those that it reads. It leaves out the rows that have only NULL in
+//! the assigned ones, or that lie above
 //! the last integer key. So it survives the repair of another column, and the usual INSERTs of the application.
 
 use std::collections::BTreeSet;
@@ -98,7 +99,7 @@ async fn checksums_of(
     }
     let mut all = Vec::new();
     for (table, _) in tables {
-        let mut one = coverage(session, table, target.columns()).await?;
+        let mut one = coverage(session, table, target).await?;
         one.checksum = checksum(session, &one, deadline.saturating_duration_since(Instant::now())).await?;
         all.push(one);
     }
@@ -164,8 +165,8 @@ async fn base_tables(
     rows.iter().map(|row| Ok((TableName::new(row.get::<String>(0)?, row.get::<String>(1)?), row.get(2)?))).collect()
 }
 
-/// What the checksum of a table covers: the `assigned` columns if the table has them all and a key, or else whole rows.
-async fn coverage(session: &mut Session, table: TableName, assigned: &[String]) -> Result<TableChecksum, ClusterError> {
+/// What the checksum of a table covers: the columns of an UPDATE if the table has them all and a key, or else whole rows.
+async fn coverage(session: &mut Session, table: TableName, target: &Target) -> Result<TableChecksum, ClusterError> {
     const COLUMNS: &str = "SELECT column_name, column_key, data_type FROM information_schema.columns WHERE table_schema = ? AND \
                            table_name = ? AND is_generated = 'NEVER' ORDER BY ordinal_position";
     let rows = session.query_with(COLUMNS, (&table.database, &table.table)).await?;
@@ -178,16 +179,25 @@ async fn coverage(session: &mut Session, table: TableName, assigned: &[String]) 
         }
         columns.push(name);
     }
+    let assigned = target.columns();
     let has = |name: &String| columns.iter().any(|column| column.to_lowercase() == *name);
     if assigned.is_empty() || key.is_empty() || !assigned.iter().all(has) {
-        return Ok(TableChecksum { table, key: Vec::new(), columns, last_key: None, checksum: String::new() });
+        return Ok(TableChecksum {
+            table,
+            key: Vec::new(),
+            columns,
+            sources: Vec::new(),
+            last_key: None,
+            checksum: String::new(),
+        });
     }
     let mut last_key = None;
     if has_integer_key {
         let sql = format!("SELECT IFNULL(MAX({}), '') FROM {}", quote_name(&key[0]), table.quoted());
         last_key = session.ask(&sql, TAKEN_WITHIN).await?.scalar()?.and_then(|last: String| last.parse().ok());
     }
-    Ok(TableChecksum { table, key, columns: assigned.to_vec(), last_key, checksum: String::new() })
+    let sources = Vec::from_iter(columns.into_iter().filter(|name| target.may_read(name) && !key.contains(name)));
+    Ok(TableChecksum { table, key, columns: assigned.to_vec(), sources, last_key, checksum: String::new() })
 }
 
 async fn checksum(session: &mut Session, of: &TableChecksum, limit: Duration) -> Result<String, ClusterError> {
@@ -196,7 +206,12 @@ async fn checksum(session: &mut Session, of: &TableChecksum, limit: Duration) ->
 
 /// Each row is hashed before the sum, so changes of two rows do not cancel out.
 fn checksum_query(of: &TableChecksum) -> String {
-    let values = of.key.iter().chain(&of.columns).map(|name| format!(", IFNULL(MD5({}), '')", quote_name(name)));
+    let values = of
+        .key
+        .iter()
+        .chain(&of.columns)
+        .chain(&of.sources)
+        .map(|name| format!(", IFNULL(MD5({}), '')", quote_name(name)));
     let mut sql = format!(
         "SELECT CONCAT(COUNT(*), ' ', IFNULL(SUM(CAST(CONV(LEFT(MD5(CONCAT_WS(',', 0{})), 15), 16, 10) AS UNSIGNED)), 0)) FROM {}",
         String::from_iter(values),

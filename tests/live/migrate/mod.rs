@@ -304,7 +304,7 @@ async fn a_tool_that_has_lost_its_node_is_started_again() -> Result<(), Error> {
     while !said.contains("ROWS  ") {
         said += &lines.next().unwrap_or_else(|| panic!("{said}")).unwrap();
     }
-    node.execute("KILL USER app").await?;
+    node.execute("KILL USER app").await.unwrap();
     said.extend(lines.map(|line| format!("\n{}", line.unwrap())));
     assert!(!first.wait().unwrap().success() && said.contains("Next: schema"), "{said}");
     // Only the fill has written the new column, so the second start has nothing to ask.

@@ -23,7 +23,9 @@ pub fn tests() -> Vec<Test> {
         test!(Quick, after_an_error_of_the_tool_and_a_cleanup),
         test!(Quick, calls_and_files_run_once),
         test!(Full, a_row_change_is_skipped_only_while_the_rows_have_it),
+        test!(Full, a_row_change_whose_source_was_repaired_is_asked_about),
         test!(Full, a_commit_at_a_kill_is_asked_about),
+        test!(Full, the_ddl_of_a_block_has_not_passed_the_endpoint),
         test!(Full, row_changes_that_were_not_recorded_are_asked_about),
         test!(Long, with_repairs_refused_at_each_statement),
         test!(Long, with_repairs_killed_at_each_statement),
@@ -75,6 +77,31 @@ async fn a_row_change_is_skipped_only_while_the_rows_have_it() -> Result<(), Err
     // The answer is still on the command line, and does not run the change a third time.
     start(&sandbox, &[&answer], &tool).expect_code(0);
     assert_eq!(prices().await?, "500,600,700");
+    Ok(())
+}
+
+async fn a_row_change_whose_source_was_repaired_is_asked_about() -> Result<(), Error> {
+    let sandbox = shared().await;
+    database(&sandbox, "repaired").await;
+    let by_hand = async |sql| sandbox.nodes()[0].execute_in("repaired", sql).await;
+    by_hand("create table t (id int primary key, a int, b int); insert into t values (1, 1, 0), (2, 1, 0)").await?;
+    let tool = script(&sandbox, "repaired", "update t set b = 10 * a; alter table t add unique (a)");
+    start(&sandbox, &[], &tool).expect_code(1);
+    by_hand("update t set a = id").await?;
+    let answer = accepting(&start(&sandbox, &[], &tool).expect_code(1), "run-again");
+    start(&sandbox, &[&answer], &tool).expect_code(0);
+    assert_eq!(value(&sandbox, "select group_concat(b order by id) from repaired.t").await?, "10,20");
+    Ok(())
+}
+
+async fn the_ddl_of_a_block_has_not_passed_the_endpoint() -> Result<(), Error> {
+    let sandbox = shared().await;
+    database(&sandbox, "in_a_block").await;
+    sandbox.nodes()[0].execute_in("in_a_block", "create table t (id int primary key)").await?;
+    let mut tool = script(&sandbox, "in_a_block", "begin not atomic alter table t add n int; end");
+    tool.arg("--delimiter=//");
+    start(&sandbox, &[], &tool).expect_code(0);
+    assert_eq!(value(&sandbox, "select count(n) from in_a_block.t").await?, "0");
     Ok(())
 }
 
