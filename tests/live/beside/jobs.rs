@@ -16,6 +16,7 @@ pub fn tests() -> Vec<Test> {
         test!(Full, objects_made_during_a_roll_are_compared_before_the_window_closes),
         test!(Full, a_large_table_made_during_a_roll_follows_it_under_writes),
         test!(Full, no_drain_begins_beside_a_named_lock_that_was_taken_since_the_plan),
+        test!(Full, a_table_made_while_a_rename_rolls_keeps_its_values),
         test!(Full, uncompared_rows_keep_the_run_open),
         test!(Long, a_swap_asks_about_a_replica_that_has_come_since_the_plan),
         test!(Full, a_waiting_copy_goes_when_its_table_is_emptied_or_altered),
@@ -31,12 +32,14 @@ pub fn tests() -> Vec<Test> {
 }
 
 const WIDEN: &str = "ALTER TABLE orders MODIFY total BIGINT";
+const WINDOW: [&str; 2] = ["--accept", "conversion-window"];
 
 /// A run that waits at its first hold.
 fn held(sandbox: &Sandbox, method: &str, before: &str) -> Running {
     let arguments = ["apply", "--yes", "-D", "shop", "--method", method, "--hold-before", before, "-e", WIDEN];
     let config = quick_config(sandbox);
-    let mut run = Running::start(config.path(), &arguments);
+    let window: &[&str] = if method == "rsu" { &WINDOW } else { &[] };
+    let mut run = Running::start(config.path(), &[&arguments, window].concat());
     assert!(run.until("paused", 1));
     run
 }
@@ -96,16 +99,23 @@ async fn a_large_table_made_during_a_roll_follows_it_under_writes() -> Result<()
         "SELECT data_type FROM information_schema.columns WHERE table_name = 'next' AND column_name = 'total'";
     all_caught_up(&sandbox).await;
     assert_eq!(sandbox.nodes()[2].value(widened).await?.as_deref(), Some("int"));
-    let writes = "BEGIN NOT ATOMIC WHILE NOT EXISTS (SELECT 1 FROM next WHERE id = 0) DO \
-                  SET @writes = @writes + 1; UPDATE next SET total = total + 1 WHERE id = @writes; DO SLEEP(0.01); END WHILE; END";
-    let mut client = crate::deadline::command("/usr/bin/mariadb");
-    client.arg(format!("--defaults-file={}", sandbox.nodes()[0].client_home().join("my.cnf").display()));
-    let client =
-        client.args(["-N", "--delimiter=//", "shop", "-e", &format!("SET @writes = 0// {writes}// SELECT @writes")]);
-    let client = client.stdout(std::process::Stdio::piped()).spawn().unwrap();
+    let (stop, stopped) = tokio::sync::watch::channel(());
+    let client = tokio::spawn(async move {
+        let mut writes = 0;
+        while stopped.has_changed().is_ok() {
+            match job.query_drop(format!("UPDATE next SET total = total + 1 WHERE id = {writes} + 1")).await {
+                Ok(()) => writes += 1,
+                // On a slow machine the table is never free, and its clients are evicted.
+                Err(mysql_async::Error::Server(error)) if error.code == 1213 => {}
+                Err(error) => panic!("{error}"),
+            }
+            job.query_drop("DO SLEEP(0.01)").await.unwrap();
+        }
+        writes
+    });
     let (code, said) = finish(&sandbox, run);
-    job.query_drop("INSERT INTO next VALUES (0, 0, 'end')").await.unwrap();
-    let writes: u32 = String::from_utf8(client.wait_with_output().unwrap().stdout).unwrap().trim().parse().unwrap();
+    drop(stop);
+    let writes: u32 = client.await.unwrap();
     assert!(writes > 0);
     assert_eq!(code, 0, "{said}");
     all_caught_up(&sandbox).await;
@@ -136,11 +146,34 @@ async fn no_drain_begins_beside_a_named_lock_that_was_taken_since_the_plan() -> 
     node.execute("UNINSTALL SONAME 'metadata_lock_info'").await
 }
 
+async fn a_table_made_while_a_rename_rolls_keeps_its_values() -> Result<(), Error> {
+    let sandbox = shared().await;
+    loaded(&sandbox, "shop", ORDERS).await;
+    let (config, rename) = (quick_config(&sandbox), "ALTER TABLE orders RENAME COLUMN note TO remark");
+    let roll = ["apply", "--yes", "-D", "shop", "--method", "rsu", "--accept", "renamed-column-unused", "-e", rename];
+    let mut run = Running::start(config.path(), &[&roll[..], &["--hold-before", "node"]].concat());
+    assert!(run.until("paused", 1));
+    schema(&sandbox, &["resume", "--yes"]);
+    assert!(run.until("paused", 1));
+    sandbox.nodes()[0]
+        .execute_in("shop", "CREATE TABLE next LIKE orders; INSERT INTO next VALUES (1, 0, 'kept')")
+        .await?;
+    let (code, said) = finish(&sandbox, run);
+    assert!(code == 7 && said.contains("write RENAME COLUMN"), "{code}: {said}");
+    for node in &sandbox.nodes()[1..] {
+        node.execute("SET wsrep_on = OFF; ALTER TABLE shop.next RENAME COLUMN note TO remark").await?;
+        assert_eq!(node.value("SELECT remark FROM shop.next").await?.as_deref(), Some("kept"));
+    }
+    schema(&sandbox, &["resume", "--yes"]).expect_code(0);
+    Ok(())
+}
+
 async fn uncompared_rows_keep_the_run_open() -> Result<(), Error> {
     let sandbox = shared().await;
     loaded(&sandbox, "shop", ORDERS).await;
     let config = quick_config(&sandbox);
-    let mut run = Running::in_step(config.path(), &["apply", "--yes", "-D", "shop", "--method", "rsu", "-e", WIDEN]);
+    let roll = ["apply", "--yes", "-D", "shop", "--method", "rsu", "-e", WIDEN];
+    let mut run = Running::in_step(config.path(), &[&roll[..], &WINDOW].concat());
     assert!(run.until("admitted", 3));
     let mut lock = sandbox.nodes()[0].connect().await?;
     assert!(run.until("comparing_rows", 1));

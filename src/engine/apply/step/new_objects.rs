@@ -111,10 +111,16 @@ pub(crate) async fn compare(cx: &mut Context<'_>, state: &State) -> Result<BTree
     let names = Vec::from_iter(differences.iter().map(|difference| shell_word(&difference.name))).join(" ");
     let repairs = differences.iter().flat_map(|difference| &difference.repair);
     let repairs = String::from_iter(repairs.map(|it| format!("\n    on {}: {}", it.node, without_secrets(&it.sql))));
+    let caution = match may_be_rename(&repairs) {
+        true => {
+            "\nIf the roll has renamed a column, write RENAME COLUMN in the place of its DROP and ADD, or its values are lost."
+        }
+        false => "",
+    };
     let text = format!(
         "The nodes differ in {names}, which somebody made during the roll. Each node took the definition that it had then. \
          Run these statements in RSU, as `schema verify {names}` shows. Then `schema resume` \
-         compares again.{repairs}"
+         compares again.{repairs}{caution}"
     );
     if state.fault.is_some() {
         // The last lines name only the first fault.
@@ -158,7 +164,7 @@ async fn repair(cx: &mut Context<'_>, name: &str, list: &[NodeDdl]) {
 }
 
 /// The statements that give a table on `nodes` the definition that it has on the first node, which has had the change for the longest
-/// time. Anything but an ALTER TABLE is left to a person.
+/// time. Anything but an ALTER TABLE is left to a person, and so is what may be a renamed column.
 async fn follow_first_node(cx: &Context<'_>, object: &Object, nodes: Range<usize>) -> Vec<NodeDdl> {
     let (table, setup) = (TableName::new(&object.database, &object.name), SessionSetup::in_database(&*object.database));
     let found = agreement(&cx.nodes.connector, &Scope::of_tables([table].into())).await;
@@ -171,7 +177,13 @@ async fn follow_first_node(cx: &Context<'_>, object: &Object, nodes: Range<usize
         let statements = repair_statements(object, definition(node), definition(0));
         list.extend(statements.iter().map(|sql| NodeDdl::new(node, &setup, sql)));
     }
-    if list.iter().all(|ddl| ddl.sql.starts_with("ALTER TABLE ")) { list } else { Vec::new() }
+    let is_safe = |ddl: &NodeDdl| ddl.sql.starts_with("ALTER TABLE ") && !may_be_rename(&ddl.sql);
+    if list.iter().all(is_safe) { list } else { Vec::new() }
+}
+
+/// A repair spells a renamed column as one that goes and one that comes, and its values would be lost.
+fn may_be_rename(repair: &str) -> bool {
+    repair.contains(" DROP COLUMN ") && repair.contains(" ADD COLUMN ")
 }
 
 /// How the new objects differ now, and which of the new tables have ever differed. `is_last`: no node's turn is left.
