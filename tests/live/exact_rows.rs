@@ -22,6 +22,7 @@ pub fn tests() -> Vec<Test> {
         test!(Quick, a_statement_that_fails_leaves_no_row_changed),
         test!(Quick, what_weakens_the_sql_is_asked),
         test!(Quick, archiving_leaves_each_row_in_one_table),
+        test!(Full, a_condition_that_is_always_true_is_none),
         test!(Full, a_new_table_is_a_picture_of_one_instant),
         test!(Full, a_fill_leaves_a_clients_value_alone_whatever_the_default),
         test!(Full, a_fill_reaches_the_rows_that_clients_move),
@@ -182,6 +183,15 @@ async fn what_weakens_the_sql_is_asked() -> Outcome {
     ] {
         assert_says(&run(&sandbox, "er_asks", &["apply", "--yes"], sql).expect_code(3), &[&format!("--accept {code}")]);
         run(&sandbox, "er_asks", &["apply", "--yes", "--accept", code], sql).expect_code(0);
+    }
+    Ok(())
+}
+
+async fn a_condition_that_is_always_true_is_none() -> Outcome {
+    let sandbox = shared().await;
+    loaded(&sandbox, "er_all", TABLES).await;
+    for sql in ["DELETE FROM bank WHERE 1 = 1", "DELETE FROM bank WHERE true"] {
+        assert_says(&run(&sandbox, "er_all", &["apply"], sql).expect_code(3), &["--accept data-loss"]);
     }
     Ok(())
 }

@@ -15,7 +15,11 @@ impl Deletion {
         let (sql, dialect) = (analysis.source.sql.as_str(), analysis.dialect);
         let (from, to) = condition_place(sql, dialect);
         let is_partial = crate::sql::tokens(sql, dialect).iter().any(|token| token.is_word(sql, "PARTITION"));
-        let all = from == to && change.named.len() == 1 && without_limit(sql, dialect).is_none() && !is_partial;
+        let condition = String::from_iter(sql[from..to].split_whitespace()).to_uppercase();
+        let all = ["", "1", "1=1", "TRUE"].contains(&condition.as_str())
+            && change.named.len() == 1
+            && without_limit(sql, dialect).is_none()
+            && !is_partial;
         let history = DeleteHistory::read(sql, dialect);
         let all = all && history.is_none_or(|it| it.before.is_none());
         let of = |table: &TableName| Self {
