@@ -50,7 +50,12 @@ pub(crate) async fn run(cx: &mut Context<'_>) -> Answer {
             Answer::Done
         }
         Err(error @ (ClusterError::Server { .. } | ClusterError::Unsupported(_))) => {
-            Answer::Failed(with_progress(cx, &statements, error.into()).await)
+            let failure = with_progress(cx, &statements, error.into()).await;
+            // A stopped run holds no fence, and `resume` makes the triggers again. What stays here, the end of the run removes.
+            if let Err(error) = Box::pin(standby_fence::remove(cx, statements.iter().copied())).await {
+                tracing::debug!("The triggers of a fence stay after a failed statement: {error}");
+            }
+            Answer::Failed(failure)
         }
         // It is unknown whether the last transaction committed. The progress mark will show it.
         Err(error) => Answer::Unsure(error.to_string()),
