@@ -269,6 +269,7 @@ reason_codes! {
         ForeignTimeZone "foreign-time-zone",
         UnseenReader "unseen-reader",
         UnseenMaintenance "unseen-maintenance",
+        UnseenUndo "unseen-undo",
         FrozenTool "frozen-tool",
         JournalUnwritable "journal-unwritable",
     }
@@ -330,7 +331,8 @@ mod tests {
     #[test]
     fn the_guarantees_name_exactly_what_is_beyond_our_reach() {
         let page = include_str!("../docs/concepts/guarantees.md");
-        let named = page.lines().filter_map(|line| line.strip_prefix("| `")?.split('`').next());
+        let section = page.split("\n## ").find(|section| section.starts_with("Beyond our reach")).unwrap();
+        let named = section.lines().filter_map(|line| line.strip_prefix("| `")?.split('`').next());
         let beyond = ReasonCode::ALL.iter().filter(|code| code.consequence() == Consequence::BeyondReach);
         assert_eq!(Vec::from_iter(named), Vec::from_iter(beyond.map(|code| code.as_str())));
     }

@@ -30,7 +30,6 @@ pub(crate) mod script;
 mod seal;
 pub(crate) mod setup_notes;
 mod shadow_table;
-pub(crate) mod site_answers;
 mod situation;
 mod steps;
 mod title;

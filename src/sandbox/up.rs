@@ -16,7 +16,7 @@ use super::process::{self, Process, RunAs};
 use super::server::Server;
 use super::shape::{self, Shape};
 use super::{files, ports};
-use crate::plan::site_answers::SiteQuestion;
+use crate::plan::check::site_answers::SiteQuestion;
 use crate::retry::{Backoff, retry};
 
 /// The longest path that a unix socket may have, less the longest name that a sandbox puts below its folder.

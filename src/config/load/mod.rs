@@ -14,7 +14,7 @@ use super::settings::{Journal, Node, Settings, Timeouts, Tls, TlsMode, Upgrade};
 use super::{Address, ConfigError, ConnectionArgs, Environment, Login, PasswordSource, units};
 use crate::lint::LintConfig;
 use crate::migration::Framework;
-use crate::plan::site_answers::SiteQuestion;
+use crate::plan::check::site_answers::SiteQuestion;
 use crate::plan::{AfterDrainTimeout, Policy, Strategy, VerifyRows};
 use crate::run::pacing::{Pacing, Window};
 use crate::stored::forbidden_today;

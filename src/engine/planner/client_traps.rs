@@ -9,7 +9,7 @@ use crate::ddl::Writes;
 use crate::ddl::model::{Catalog, Visibility};
 use crate::engine::usage::digests;
 use crate::plan::check::Finding;
-use crate::plan::site_answers::SiteQuestion;
+use crate::plan::check::site_answers::SiteQuestion;
 use crate::plan::{Plan, is_rejected_write};
 use crate::reason_code::ReasonCode;
 use crate::sql::{Dialect, TableName, tokens};

@@ -15,9 +15,9 @@ use crate::engine::runtime::signals::Stop;
 use crate::engine::runtime::wait::Wait;
 use crate::engine::runtime::{away, drain};
 use crate::join::join_all;
+use crate::plan::check::site_answers::SiteQuestion;
 use crate::plan::check::{Finding, Verdict};
 use crate::plan::facts::{NodeObservation, seen_node};
-use crate::plan::site_answers::SiteQuestion;
 use crate::plan::{AfterDrainTimeout, Failover, Method, NO_BALANCER, Override, Plan, Writer, roll_order};
 use crate::reason_code::ReasonCode;
 

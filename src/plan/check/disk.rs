@@ -1,9 +1,9 @@
 //! Checks free disk space: a rebuild or copy writes the table once more, and the receive queue of a node in RSU spills to disk.
 
+use super::site_answers::SiteQuestion;
 use super::{Check, CheckInput, Finding, Inspect, Notes, STAGES_BEFORE_RUN, Stage};
 use crate::plan::Plan;
 use crate::plan::setup_notes::CHECK_DISK_ADVICE;
-use crate::plan::site_answers::SiteQuestion;
 use crate::reason_code::ReasonCode;
 use crate::text::size;
 

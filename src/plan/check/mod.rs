@@ -29,6 +29,7 @@ mod replication;
 mod row_image;
 mod serving;
 mod settings;
+pub(crate) mod site_answers;
 mod synced;
 mod versions;
 

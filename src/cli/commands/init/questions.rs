@@ -7,7 +7,7 @@ use crate::config::Settings;
 use crate::engine::runtime::named_locks;
 use crate::engine::usage::shows_all_queries;
 use crate::failure::Failure;
-use crate::plan::site_answers::SiteQuestion;
+use crate::plan::check::site_answers::SiteQuestion;
 
 /// The codes of the new answers. Where nobody can be asked, it prints what to write into the file.
 pub(super) async fn ask(connector: &Connector, settings: &Settings, may_ask: bool) -> Result<Vec<String>, Failure> {

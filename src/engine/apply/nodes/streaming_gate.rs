@@ -1,10 +1,11 @@
 //! Closes the connection of a streaming client that writes under the run's triggers, which rolls its transaction back everywhere.
 //!
 //! The server forgets in a trigger that the statement has sent fragments. If the statement then fails, the transaction lives on,
-//! and the other nodes keep those rows. Two simpler ways do harm (seen on 10.11.19):
+//! and the other nodes keep those rows. Three simpler ways do harm (seen on 10.11.19):
 //!
 //! - A SIGNAL in an AFTER trigger is such a failure itself, when the first row has been streamed.
 //! - A BEFORE trigger changes the writes of all clients. An INSERT that omits a NOT NULL ENUM column then gets error 1364.
+//! - A trigger that kills its own connection does not end the statement in time, and has cost a node.
 //!
 //! So each trigger makes a streaming client wait for a named lock, the *gate*. The session that holds the gate closes those that
 //! wait for it, so their statements cannot commit meanwhile. Without a gate the triggers let the client pass.
@@ -37,10 +38,13 @@ impl StreamingGate {
     /// Returns when each node that answers has its gate. The others get it as soon as they do.
     pub(super) async fn shut(connector: &Connector, nodes: &[Node]) -> Self {
         let (stop, closed) = (watch::Sender::new(()), Arc::new(AtomicUsize::new(0)));
-        let start = async |node: &Node| {
+        let take = async |node: &Node| {
             let mut keeper =
                 Keeper { connector: connector.clone(), node: node.clone(), session: None, closed: Arc::clone(&closed) };
             let _ = keeper.take_gate().await;
+            keeper
+        };
+        let start = |mut keeper: Keeper| {
             let mut stopped = stop.subscribe();
             tokio::spawn(async move {
                 tokio::select! {
@@ -50,7 +54,7 @@ impl StreamingGate {
                 keeper.leave().await;
             })
         };
-        let keepers = join_all(nodes.iter().map(start)).await;
+        let keepers = join_all(nodes.iter().map(take)).await.into_iter().map(start).collect();
         Self { stop, keepers, closed }
     }
 

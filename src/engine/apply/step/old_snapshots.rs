@@ -12,7 +12,7 @@ use crate::engine::apply::nodes::Nodes;
 use crate::engine::runtime::replicas::{Replica, find_audience, log_positions};
 use crate::engine::runtime::signals::Stop;
 use crate::engine::runtime::wait::Wait;
-use crate::plan::site_answers::SiteQuestion;
+use crate::plan::check::site_answers::SiteQuestion;
 use crate::run::{Fault, FaultKind};
 
 /// A shorter wait is that for the application's ordinary transactions.

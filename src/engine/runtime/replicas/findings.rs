@@ -4,8 +4,8 @@ use super::filters::sample_discard_names;
 use super::{Audience, find_audience};
 use crate::cluster::Connector;
 use crate::ddl::ast::Kind;
+use crate::plan::check::site_answers::SiteQuestion;
 use crate::plan::check::{Finding, Verdict};
-use crate::plan::site_answers::SiteQuestion;
 use crate::plan::{Plan, PlannedStatement, WRITE_STALL};
 use crate::reason_code::ReasonCode;
 

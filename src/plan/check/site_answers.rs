@@ -1,7 +1,7 @@
 //! The questions about a site that the servers may be unable to answer. `accept` in `[policy]` answers each once and for all.
 
-use super::check::{Finding, Verdict};
-use super::{Plan, Policy};
+use super::{Finding, Verdict};
+use crate::plan::{Plan, Policy};
 use crate::reason_code::ReasonCode;
 
 /// What only the people of a site may know.
