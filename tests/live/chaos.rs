@@ -330,6 +330,9 @@ impl<'a> Round<'a> {
         self.converts = migration.converts;
 
         let mut arguments = vec!["apply", "--yes", "--accept", "read-only-lifted", "--method", migration.method];
+        if migration.converts {
+            arguments.extend(["--accept", "conversion-window"]);
+        }
         arguments.extend(migration.statements.iter().flat_map(|sql| ["-e", sql]));
         let (window, waits) = (closed_window(), dice.below(13));
         self.may_wait = waits < 5;

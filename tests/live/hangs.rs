@@ -99,12 +99,13 @@ async fn warnings_are_printed_without_a_question() -> Result<(), Error> {
     database(&sandbox, "app").await;
     let node = &sandbox.nodes()[0];
     node.execute_in("app", "create table t (id int primary key, a int, b int)").await?;
-    let said = schema(&sandbox, &["apply", "--yes", "--method", "rsu", "-e", "ALTER TABLE app.t MODIFY a BIGINT"]);
+    let roll = ["--method", "rsu", "--accept", "conversion-window"];
+    let said = schema(&sandbox, &[&["apply", "--yes", "-e", "ALTER TABLE app.t MODIFY a BIGINT"], &roll[..]].concat());
     assert_says(&said.expect_code(0).stderr, &["[roll-guarded]"]);
 
     let mut migrate = program();
     migrate.env("MYSQL_HOME", node.client_home()).arg("--config").arg(sandbox.schema_toml());
-    migrate.args(["migrate", "--method", "rsu", "--", "mariadb", "--protocol=tcp", "-h{host}", "-P{port}"]);
+    migrate.arg("migrate").args(roll).args(["--", "mariadb", "--protocol=tcp", "-h{host}", "-P{port}"]);
     let said = Ran::from(migrate.args(["-e", "ALTER TABLE app.t MODIFY b BIGINT"]).output().unwrap());
     assert_says(&said.expect_code(0).stderr, &["[roll-guarded]"]);
     Ok(())

@@ -332,7 +332,7 @@ async fn methods_follow_the_facts() -> Result<(), Error> {
     assert_eq!(plan["statements"][0]["method"], "TOI");
     let sql = "ALTER TABLE plan_methods.big MODIFY a BIGINT";
     let (ran, plan) = planned(&sandbox, sql, &["--method", "rsu"]);
-    ran.expect_code(0);
+    assert!(ran.expect_code(3).stderr.contains("--accept conversion-window"));
     assert!(codes(&plan, "reasons").contains(&"roll-guarded".to_owned()), "{plan}");
     assert_eq!(plan["statements"][0]["guards"]["triggers"].as_array().unwrap().len(), 2);
     let (ran, plan) = planned(&sandbox, sql, &["--accept", "conversion-window,values-fit-old-type"]);

@@ -67,7 +67,11 @@ fn statements(script: &str) -> Vec<(String, String)> {
 async fn compare(sandbox: &Sandbox, config: &Path, method: &str, sql: &str) -> Result<String, Error> {
     const LOG: &str =
         "SELECT argument FROM mysql.general_log WHERE command_type = 'Query' AND user_host LIKE 'schema%'";
-    let accepted = if method == "toi" { "write-stall" } else { "data-loss" };
+    let accepted = match method {
+        "toi" => "write-stall",
+        "rsu" => "conversion-window",
+        _ => "data-loss",
+    };
     let request = ["--database", "script", "--method", method, "--accept", accepted, "-e", sql];
     let printed = schema_with(config, &[&["plan", "--format", "sql"], &request[..]].concat()).expect_code(0).stdout;
     for node in sandbox.nodes() {

@@ -32,7 +32,8 @@ pub async fn run(nodes: u8) {
         conn.query_drop(tables).await.unwrap();
         let mut plan = Command::new(tool::schema());
         plan.arg("--config").arg(sandbox.schema_toml()).args(["plan", "--method", "rsu", "--format", "json", "-e"]);
-        let plan = tool::run(plan.arg(format!("ALTER TABLE app.guarded {change}")));
+        plan.arg(format!("ALTER TABLE app.guarded {change}")).args(["--accept", "conversion-window"]);
+        let plan = tool::run(&mut plan);
         let json: Value = serde_json::from_str(&plan.stdout).expect(&plan.stderr);
         let guards = &json["statements"][0]["guards"];
         assert!(guards.is_object(), "{}", plan.stdout);

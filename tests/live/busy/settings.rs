@@ -37,6 +37,8 @@ async fn a_quiet_moment_is_awaited_whatever_locks_mean() -> Outcome {
     client.query_drop("UPDATE stock SET n = 1 WHERE id = 1; COMMIT").await?;
     assert!(run.until("toi_sent", 1));
     assert_eq!((run.times_seen("hint"), run.end()), (0, 0));
+    // Triggers are refused where every session streams.
+    node.execute("SET GLOBAL wsrep_trx_fragment_size = 0").await?;
     apply(&sandbox, "app", "ALTER TABLE basket MODIFY n BIGINT NOT NULL", COPY);
     Ok(())
 }

@@ -142,7 +142,8 @@ async fn a_roll_waits_for_its_holds_and_its_window() -> Result<(), Error> {
     let sandbox = cluster().await;
     let config = &prepared(&sandbox, 10).await?;
     let (window, sql) = (closed_window(), "alter table app.t modify a bigint not null");
-    let apply = ["apply", "--method", "rsu", "--hold-before", "node", "--window", &window, "-e", sql];
+    let apply =
+        ["apply", "--method=rsu", "--accept=conversion-window", "--hold-before=node", "--window", &window, "-e", sql];
     says(
         config,
         &[&apply[..], &["--dry-run"]].concat(),

@@ -12,7 +12,7 @@ use crate::support::{schema_with, shared};
 /// The plans that today's version would run in another way, with a word of the difference.
 fn difference(release: Release, case: &Case) -> Option<&'static str> {
     match (release.0, case.name) {
-        (2, "rsu-guards") => Some("Statement 1, triggers."),
+        (..=9, "rsu-guards") => Some("Statement 1, triggers."),
         (..=9, "rows") => Some("Saved: none. Today: a watch on app.t."),
         (_, "pt-osc") => Some("Saved: PT-OSC. Today: SHADOW-TABLE."),
         _ => None,
@@ -25,7 +25,9 @@ pub async fn runs(release: Release, case: &Case) -> Result<(), Error> {
     let (config, file) = (case.config(&sandbox), sandbox.dir().join("plan.json"));
     let apply = |plan: &str, more: &[&str]| {
         std::fs::write(&file, plan).unwrap();
-        schema_with(&config, &[&["apply", "--yes", "--plan", file.to_str().unwrap()], more].concat())
+        // Earlier releases took `--method rsu` for the consent to a conversion window.
+        let window: &[&str] = if case.name == "rsu-guards" { &["--accept", "conversion-window"] } else { &[] };
+        schema_with(&config, &[&["apply", "--yes", "--plan", file.to_str().unwrap()], window, more].concat())
     };
     let saved = release.read(&format!("plans/{}.json", case.name));
     let edited = apply(&saved.replace("\"n3\"", "\"n4\""), &[]).expect_code(3).stderr;

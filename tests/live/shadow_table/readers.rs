@@ -63,7 +63,7 @@ async fn replicas_are_named_checked_and_waited_for() -> Result<(), Error> {
     };
     filter("replicate_do_table = 'st_replica.t'").await;
     let change = ["apply", "--yes", "--method", "shadow-table", "-e", "ALTER TABLE st_replica.t MODIFY id BIGINT"];
-    let plan = schema(&sandbox, &[&["plan"], &change[2..]].concat()).expect_code(0);
+    let plan = schema(&sandbox, &[&["plan", "-v"], &change[2..]].concat()).expect_code(0);
     assert_says(&plan, &["(server_id 101) of node n2 cannot be seen"]);
 
     replica.take_password_of(&sandbox).await;

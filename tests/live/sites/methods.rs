@@ -109,6 +109,9 @@ impl Change {
         }
         let mut arguments = vec!["apply", "--yes", "--format", "ndjson", "--method", self.method, "-e", &sql];
         arguments.extend(terms.accept.iter().flat_map(|code| ["--accept", code]));
+        if self.sign == "window_opened" {
+            arguments.extend(["--accept", "conversion-window"]);
+        }
         arguments.extend(terms.database.iter().flat_map(|name| ["--database", name]));
         let workload = if terms.without_load { None } else { Some(load(sandbox).await) };
         let config = config(sandbox, &format!("{}\n{}", self.policy, terms.policy));

@@ -72,7 +72,18 @@ async fn schema(config: &Path, arguments: &[&str]) -> Ran {
 async fn killed_after_the_first_node(sandbox: &Sandbox, sql: &str) {
     let mut command = Command::from(program());
     command.arg("--config").arg(config(sandbox, "settle = '10m'"));
-    command.args(["apply", "--yes", "--format", "ndjson", "--method", "rsu", "-e", sql]);
+    command.args([
+        "apply",
+        "--yes",
+        "--format",
+        "ndjson",
+        "--method",
+        "rsu",
+        "--accept",
+        "conversion-window",
+        "-e",
+        sql,
+    ]);
     let mut child = command.stdout(Stdio::piped()).kill_on_drop(true).spawn().unwrap();
     let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
     while !lines.next_line().await.unwrap().expect("the roll has ended").contains("\"kind\":\"settling\"") {}

@@ -215,7 +215,7 @@ async fn a_node_that_restarts_in_a_conversion_window_rejoins_as_advised() -> Out
     const SETTING: &str = "slave_type_conversions=ALL_NON_LOSSY,ALL_LOSSY";
     let sandbox = site(&[]).await;
     tables(&sandbox).await?;
-    let planned = schema(&config(&sandbox, ""), &["plan", "--method", "rsu", "-e", WIDER]).await.expect_code(0);
+    let planned = schema(&config(&sandbox, ""), &["plan", "--method", "rsu", "-e", WIDER]).await.expect_code(3);
     says(&planned, &format!("put {SETTING} into each node's option file"));
     killed_after_the_first_node(&sandbox, WIDER).await;
     let away = &sandbox.nodes()[2];

@@ -94,14 +94,17 @@ async fn a_pool_that_stays_is_seen_first_and_resume_takes_the_new_policy() -> Ou
     assert_eq!(sandbox.nodes()[1].value("SHOW INDEX FROM app.orders WHERE key_name = 'placed'").await?, None);
 
     let moves = config(&sandbox, "move_pools = true");
-    says(&schema(&moves, &[&["plan"], &ROLL[2..]].concat()).await.expect_code(0), "aliveBypassWindowMs=0");
+    says(
+        &schema(&moves, &[&["plan"], &ROLL[2..]].concat()).await.expect_code(0),
+        "unless the pool tests before every use",
+    );
 
     // Without `--method`, the table is copied.
     let hasty = config(&sandbox, "drain_timeout = '2s'\nmax_stall = '1ms'");
     let copied =
         schema(&hasty, &["apply", "--yes", "-e", "CREATE INDEX kind ON app.kinds (kind)"]).await.expect_code(0);
     says(&copied, "Clients would not leave a drained node, so the table is copied");
-    says(&copied, "maxLifetime");
+    says(&copied, "let the pool renew its connections");
 
     // A client that stays in a transaction stops the roll at the writer.
     let mut stays = sandbox.nodes()[0].connect().await?;

@@ -18,7 +18,7 @@ use crate::support::lock;
 
 /// Enough for every pair of the two longest axes.
 const BLOCK: u64 = 1500;
-const CANDIDATES: usize = 40;
+const CANDIDATES: usize = 64;
 
 const AXES: usize = 8;
 const LENGTHS: [usize; AXES] = [
