@@ -51,8 +51,7 @@ pub(crate) async fn run(cx: &mut Context<'_>) -> Answer {
         }
         Err(error @ (ClusterError::Server { .. } | ClusterError::Unsupported(_))) => {
             let failure = with_progress(cx, &statements, error.into()).await;
-            // A stopped run holds no fence, and `resume` makes the triggers again. What stays here, the end of the run removes.
-            if let Err(error) = Box::pin(standby_fence::remove(cx, statements.iter().copied())).await {
+            if let Err(error) = Box::pin(remove_fences(cx)).await {
                 tracing::debug!("The triggers of a fence stay after a failed statement: {error}");
             }
             Answer::Failed(failure)
@@ -60,6 +59,15 @@ pub(crate) async fn run(cx: &mut Context<'_>) -> Answer {
         // It is unknown whether the last transaction committed. The progress mark will show it.
         Err(error) => Answer::Unsure(error.to_string()),
     }
+}
+
+/// After a failure. A stopped run holds no fence, and `resume` makes the triggers again. The end of the run removes what stays.
+async fn remove_fences(cx: &mut Context<'_>) -> Result<(), ClusterError> {
+    standby_fence::remove(cx, cx.pass.statements()).await?;
+    if matches!(stage_of(cx, cx.pass.first_index()).await?, Stage::NotBegun) {
+        write_watch::take_back(cx).await?;
+    }
+    Ok(())
 }
 
 /// Deals with the recorded writes of clients first: this statement may destroy rows that an earlier one has not seen.

@@ -204,6 +204,20 @@ pub(crate) async fn lower_ended(pass: CurrentPass<'_>, watcher: &mut Watcher) {
     }
 }
 
+/// Removes the fences that [`begin`] has made for a pass which has changed no row. Their next [`start`] would clear their records anyway.
+pub(crate) async fn take_back(cx: &mut Context<'_>) -> Result<(), ClusterError> {
+    let (pass, (passed, _)) = (cx.pass, pass_bounds(cx.pass));
+    let has_past = |watch: &Watch| watch.from <= passed || watch.earlier.is_some() || watch.replay.is_some();
+    let must_stay = |name: &str| live(pass).any(|watch| watch.name == name && has_past(watch));
+    for watch in Vec::from_iter(live(pass).filter(|watch| !must_stay(&watch.name))) {
+        cx.watcher.fence.lower(&watch.name).await;
+        guards::remove(cx, 0..cx.nodes.len(), watch.triggers.iter()).await?;
+        cx.nodes.reloads.add(watch.table.clone(), 0..cx.nodes.all.len());
+        cx.watcher.made.remove(&watch.name);
+    }
+    Ok(())
+}
+
 /// Removes the triggers of the watches that end at this statement or before it.
 async fn remove(cx: &mut Context<'_>, passed: usize) -> Result<(), ClusterError> {
     // Two LOCK TABLES of one table share their triggers, so keep those that a later watch still needs.
