@@ -49,7 +49,7 @@ pub fn tests() -> Vec<Test> {
         test!(Search, first_seeds_leave_the_same_rows),
         test!(Long, surroundings_stay_as_they_are),
         test!(Long, drawn_row_changes_leave_the_same_rows),
-        test!(Full, drawn_pairs_leave_the_same_rows),
+        test!(Long, drawn_pairs_leave_the_same_rows),
         test!(Offline, a_block_of_seeds_has_every_pair),
         test!(Full, client::a_read_that_ddl_aborts_gets_an_answer),
         test!(Full, planted::differences_are_found),

@@ -54,14 +54,14 @@ pub fn tests() -> Vec<Test> {
             }));
         }
         if release.0 >= 3 {
+            // The formats between the first and the newest repeat those two.
+            let tier = if release.0 == 3 || release.is_newest() { Tier::Full } else { Tier::Long };
             tests.extend([
-                Test::new(Tier::Full, &name("a_folder_goes_on"), move || progress::a_folder_goes_on(release)),
-                Test::new(Tier::Full, &name("a_refused_migrate_goes_on"), move || {
+                Test::new(tier, &name("a_folder_goes_on"), move || progress::a_folder_goes_on(release)),
+                Test::new(tier, &name("a_refused_migrate_goes_on"), move || {
                     progress::a_refused_migrate_goes_on(release)
                 }),
-                Test::new(Tier::Full, &name("a_paused_run_is_resumed"), move || {
-                    progress::a_paused_run_is_resumed(release)
-                }),
+                Test::new(tier, &name("a_paused_run_is_resumed"), move || progress::a_paused_run_is_resumed(release)),
             ]);
         }
         if release.0 >= REPLAYED_BACKFILL.since {
