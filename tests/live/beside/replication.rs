@@ -216,8 +216,9 @@ async fn stays_stopped_after_a_failover() -> Result<(), Error> {
         to.execute(&change_master(&site.source, origin, &position)).await.unwrap();
     };
     let (replica, third) = (site.replica(), &cluster.nodes()[2]);
-    for (column, command) in [("a", "resume"), ("b", "abort"), ("c", "")] {
-        let sql = format!("ALTER TABLE shop.orders ADD {column} INT");
+    for (table, command) in [("a", "resume"), ("b", "abort"), ("c", "")] {
+        // The failover comes just before the DDL is sent. DDL on `orders` could abort the third node's new SQL thread.
+        let sql = format!("CREATE TABLE shop.{table} (id INT PRIMARY KEY)");
         let run = site.hold_while_stopped(config.path(), &sql).await;
         // The I/O thread of n2 goes on, so only the third node shows the failover.
         fail_over(replica, third).await;
