@@ -21,11 +21,6 @@ pub trait Clients: Send {
     /// many. One whose state cannot be seen is not closed.
     fn close_idle<'a>(&'a mut self, idle: &'a [Client]) -> Pending<'a, usize>;
 
-    /// Closes those that are in no long transaction and no long statement. Returns how many.
-    fn close_busy<'a>(&'a mut self, _clients: &'a [Client]) -> Pending<'a, usize> {
-        Box::pin(async { Ok(0) })
-    }
-
     /// Closes these connections, busy or not. Returns how many.
     fn close_all<'a>(&'a mut self, clients: &'a [Client]) -> Pending<'a, usize>;
 }
@@ -110,7 +105,6 @@ impl Fleet {
                 }
                 Next::Look(pause) => tokio::time::sleep(pause).await,
                 Next::CloseIdle(idle) => emptied.closed_idle += clients.close_idle(&idle).await?,
-                Next::CloseBusy(busy) => emptied.closed_busy += clients.close_busy(&busy).await?,
                 Next::CloseAll(all) => emptied.closed_busy += clients.close_all(&all).await?,
                 // Without the process list it is unknown whether they have a connection.
                 Next::EndLeftovers if clients.listed() => self.end_sessions(saved).await?,

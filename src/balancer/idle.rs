@@ -31,11 +31,9 @@ const LEFTOVER_SESSIONS_GRACE: Duration = Duration::from_secs(2);
 /// With `close-all`, how long those in the middle of something get once the idle ones are being closed.
 const BUSY_CLIENTS_GRACE: Duration = Duration::from_secs(3);
 
-/// With `move_pools`, a pause of this length counts as one between two transactions. Clients on two nodes cost more than a
-/// transaction that is cut now and then.
+/// With `move_pools`, a pause of this length counts as one between two transactions. A client that never pauses is not closed,
+/// because it may be committing, and would then get an error for a write that was kept.
 const MIN_TRANSACTION_GAP: Duration = Duration::from_millis(5);
-/// With `move_pools`, how long a client is given to make such a pause.
-const POOL_MOVE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A client's connection, as the node's process list shows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -88,8 +86,6 @@ pub enum Next {
     Look(Duration),
     /// Close those of these connections that idle outside a transaction and have run nothing since, then look again.
     CloseIdle(Vec<Client>),
-    /// Close those of these connections that go from one short transaction to the next, then look again.
-    CloseBusy(Vec<Client>),
     /// Close these connections, busy or not, then look again.
     CloseAll(Vec<Client>),
     /// Let the balancers end the sessions that they still count: none of them has a connection on the node any more.
@@ -200,9 +196,6 @@ impl Proof {
         }
         if self.rules.moves_pools {
             return match idle_for(MIN_TRANSACTION_GAP, clients) {
-                _ if now >= POOL_MOVE_TIMEOUT && !clients.is_empty() && self.begin_round(now) => {
-                    Next::CloseBusy(clients.to_vec())
-                }
                 idle if !idle.is_empty() && self.begin_round(now) => Next::CloseIdle(idle),
                 _ => Next::Look(POLL_INTERVAL_CLOSING),
             };
@@ -384,13 +377,16 @@ mod tests {
     }
 
     #[test]
-    fn pools_are_moved_between_transactions_and_after_a_second_without_a_pause() {
+    fn pools_are_moved_only_between_transactions() {
         let mut proof = proof(AfterDrainTimeout::Stop);
         proof.rules.moves_pools = true;
         let (pauses, never) = (client(1, "Sleep", 5), client(2, "Query", 1));
         assert_eq!(proof.next_step(at(0), &quiet(), &[pauses.clone(), never.clone()]), Next::CloseIdle(vec![pauses]));
-        assert_eq!(proof.next_step(at(999), &quiet(), std::slice::from_ref(&never)), Next::Look(POLL_INTERVAL_CLOSING));
-        assert_eq!(proof.next_step(at(1000), &quiet(), std::slice::from_ref(&never)), Next::CloseBusy(vec![never]));
+        assert_eq!(
+            proof.next_step(at(5999), &quiet(), std::slice::from_ref(&never)),
+            Next::Look(POLL_INTERVAL_CLOSING)
+        );
+        assert_eq!(proof.next_step(at(6000), &quiet(), &[never]), Next::Stayed);
     }
 
     #[test]

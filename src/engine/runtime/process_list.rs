@@ -126,23 +126,6 @@ impl<'a> ProcessList<'a> {
         Ok(closed)
     }
 
-    /// Kills the clients whose transaction or statement has only just begun. Longer ones may finish, since they would lose more.
-    async fn close_those_in_short_transactions(&mut self, clients: &[Client]) -> Result<usize, ClusterError> {
-        const LONG_TRANSACTIONS_QUERY: &str = "SELECT trx_mysql_thread_id FROM information_schema.INNODB_TRX WHERE trx_started <= NOW() - INTERVAL 2 SECOND";
-        let mut long = self
-            .session
-            .query(LONG_TRANSACTIONS_QUERY)
-            .await?
-            .iter()
-            .map(|row| row.get(0))
-            .collect::<Result<Vec<u64>, _>>()?;
-        long.extend(named_locks::holders(self.session).await?.unwrap_or_default());
-        let is_short = |client: &&Client| {
-            !long.contains(&client.id) && (client.command == "Sleep" || client.since < Duration::from_secs(1))
-        };
-        self.close(&clients.iter().filter(is_short).cloned().collect::<Vec<_>>()).await
-    }
-
     async fn close(&mut self, clients: &[Client]) -> Result<usize, ClusterError> {
         let mut closed = 0;
         for Client { id, .. } in clients {
@@ -207,13 +190,6 @@ impl Clients for ProcessList<'_> {
     fn close_idle<'a>(&'a mut self, idle: &'a [Client]) -> Pending<'a, usize> {
         Box::pin(async move {
             let result = self.close_those_still_idle(idle).await;
-            result.map_err(|error| self.unreachable_error(&error))
-        })
-    }
-
-    fn close_busy<'a>(&'a mut self, clients: &'a [Client]) -> Pending<'a, usize> {
-        Box::pin(async move {
-            let result = self.close_those_in_short_transactions(clients).await;
             result.map_err(|error| self.unreachable_error(&error))
         })
     }

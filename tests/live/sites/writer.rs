@@ -31,7 +31,7 @@ async fn initialised(sandbox: &Sandbox) -> std::path::PathBuf {
     let ran = schema(&file, &[&["init", "--node", &node, "--balancer", &socket][..], &login].concat()).await;
     says(&ran.expect_code(0), "set move_pools = true");
     let mut written: toml::Table = std::fs::read_to_string(&file).unwrap().parse().unwrap();
-    written.extend("policy.move_pools = true".parse::<toml::Table>().unwrap());
+    written.extend("policy = { move_pools = true, accept = ['lock-released'] }".parse::<toml::Table>().unwrap());
     std::fs::write(&file, written.to_string()).unwrap();
     file
 }
@@ -49,7 +49,7 @@ fn overlap(all: &[Transaction], (from, to): (&str, &str), (begin, end): (Timesta
 /// Prints the figures of `docs/dev/measurements.md`.
 async fn a_pool_moves_twice_and_ends_on_the_writer() -> Outcome {
     let sandbox = site(&[Shape::OneWriter]).await;
-    for pause in [300, 20, 0].map(Duration::from_millis) {
+    for pause in [300, 20].map(Duration::from_millis) {
         tables(&sandbox).await?;
         let pool = Pool::start(&sandbox, pause).await;
         let config = initialised(&sandbox).await;
