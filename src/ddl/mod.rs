@@ -30,7 +30,9 @@ pub use classify::{Judgement, Moves, judge};
 pub(crate) use classify::{is_of_an_unknown_table, no_effect_reasons, with_algorithm_and_lock, with_lock};
 pub(crate) use compat::TableDiff;
 pub(crate) use compat::render::{definition as column_definition, key as key_definition};
-pub use compat::{Guard, Preparation, Rejection, Rollback, Rolling, Window, Writes, repair_table, rollback, rolling};
+pub use compat::{
+    Guard, Piece, Preparation, Rejection, Rollback, Rolling, Window, Writes, repair_table, rollback, rolling,
+};
 pub(crate) use compat::{preparation, rejections};
 pub use judgement::{Algorithm, Compatibility, Condition, Flow, Lock, Reason, Refusal, Verdict};
 pub use loss::{Fit, Instead, Loss, Lost, fit, losses};

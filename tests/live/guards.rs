@@ -8,9 +8,11 @@ use std::sync::{Arc, Mutex};
 use galera_schema::sandbox::{Error, Sandbox};
 use mysql_async::prelude::Queryable;
 
+use crate::folders::assert_says;
 use crate::resume::{Running, quick_config};
 use crate::running::{assert_all_home, assert_equal, cluster};
-use crate::support::{Test, database, schema_with};
+use crate::shadow_table::loaded;
+use crate::support::{Test, database, schema_with, shared};
 
 /// The tests of this area.
 pub fn tests() -> Vec<Test> {
@@ -20,6 +22,7 @@ pub fn tests() -> Vec<Test> {
         test!(Full, no_duplicate_comes_from_two_nodes),
         test!(Full, no_row_loses_its_parent),
         test!(Full, upserts_and_ignore_pass),
+        test!(Quick, no_guard_takes_the_first_member_from_an_enum),
         test!(Full, deletes_cascade_on_every_node),
         test!(Full, a_wider_primary_key_loses_no_update),
         test!(Quick, a_column_that_only_some_nodes_have),
@@ -318,6 +321,21 @@ async fn no_row_loses_its_parent() -> Result<(), Error> {
     assert_eq!(value(&sandbox, orphans).await, "0");
     assert_eq!(left(&sandbox).await, Vec::<String>::new());
     assert_all_home(&sandbox).await;
+    Ok(())
+}
+
+async fn no_guard_takes_the_first_member_from_an_enum() -> Result<(), Error> {
+    let sandbox = shared().await;
+    let tables = "create table p (id int primary key, kind enum('a', 'b') not null); insert into p (id) values (1);
+        create table t (id int primary key, u int, p int, key (u), key (p), kind enum('a', 'b') not null);
+        insert into t (id, u, p) select seq, seq, 1 from seq_1_to_9000; create table c like t;
+        alter table c alter kind set default 'a'; insert into c select * from t; analyze table t, c";
+    loaded(&sandbox, "gu_enum", tables).await;
+    let config = impatient(&sandbox);
+    let plan = |sql| schema_with(config.path(), &["plan", "-v", "-D", "gu_enum", "-e", sql]);
+    assert_says(&plan("alter table t add unique (u)"), &["omits `kind` of gu_enum.t"]);
+    assert_says(&plan("alter table c add foreign key (p) references p (id)"), &["omits `kind` of gu_enum.p"]);
+    assert_says(&plan("alter table c add unique (u)").expect_code(0), &["RSU"]);
     Ok(())
 }
 

@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::tables::KnownTables;
 use crate::cluster::{ClusterError, Connector, Node, Session};
 use crate::config::Settings;
+use crate::ddl::ast::BaseType;
+use crate::ddl::model::{Column, ColumnDefault};
 use crate::ddl::{Guard, Reason, rejections};
 use crate::engine::usage::digests;
 use crate::plan::facts::{NodeObservation, TableName, seen_nodes};
@@ -41,10 +43,14 @@ pub(super) async fn why_unguardable(
                     format!("Triggers cannot guarantee them while `wsrep_mode` replicates {engine}."),
                 )
             }));
-            let objection = match lacking {
-                None => why_cascades_bypass_guards(connector, node, &schema, &parents).await,
-                some => some,
-            };
+            let mut objection = lacking;
+            if objection.is_none() {
+                objection = why_cascades_bypass_guards(connector, node, &schema, &parents).await;
+            }
+            if objection.is_none() && !is_fence {
+                let changed = tables_with_before_triggers(table, &analysis.methods.rolling.guards);
+                objection = why_inserts_would_fail(connector, node, &schema, &changed).await;
+            }
             found.extend(objection.map(|reason| (analysis.index, reason)));
         }
         schema.follow(analysis);
@@ -76,6 +82,49 @@ async fn why_cascades_bypass_guards(
             Ok(Some(key)) => {
                 return reason(format!(
                     "Triggers cannot guarantee them, because foreign key `{key}` changes rows of {name} by itself."
+                ));
+            }
+            Err(error) => return reason(format!("It is unknown whether triggers can guarantee them: {error}")),
+        }
+    }
+    None
+}
+
+/// The tables that `guards` of `table` give a trigger BEFORE INSERT or BEFORE UPDATE.
+fn tables_with_before_triggers(table: &TableName, guards: &[Guard]) -> BTreeSet<TableName> {
+    let pieces = guards.iter().flat_map(|guard| guard.pieces(""));
+    let early = pieces.filter(|piece| matches!(piece.moment, "BEFORE INSERT" | "BEFORE UPDATE"));
+    early.map(|piece| TableGuards::table_of(table, &piece)).collect()
+}
+
+/// Under such a trigger, an INSERT that omits a NOT NULL ENUM without a default gets error 1364, and not the first member (seen on
+/// 10.11.19).
+async fn why_inserts_would_fail(
+    connector: &Connector,
+    node: &Node,
+    schema: &SchemaSoFar,
+    tables: &BTreeSet<TableName>,
+) -> Option<Reason> {
+    const WITHOUT_DEFAULT: &str = "SELECT column_name FROM information_schema.columns WHERE table_schema = ? AND \
+        table_name = ? AND data_type = 'enum' AND is_nullable = 'NO' AND column_default IS NULL LIMIT 1";
+    let reason = |text: String| Some(Reason::new(ReasonCode::NoGuards, text));
+    let lacks_default = |column: &&Column| {
+        column.data_type.base == BaseType::Enum && !column.nullable && column.default == ColumnDefault::None
+    };
+    for name in tables {
+        let ask = async |session: &mut Session| -> Result<Option<String>, ClusterError> {
+            session.query_with(WITHOUT_DEFAULT, (&name.database, &name.table)).await?.scalar()
+        };
+        let found = match schema.table(name) {
+            Some(table) => Ok(table.columns.iter().find(lacks_default).map(|column| column.name.clone())),
+            None => connector.observe(node, ask).await,
+        };
+        match found {
+            Ok(None) => {}
+            Ok(Some(column)) => {
+                return reason(format!(
+                    "Triggers cannot guarantee them, because an INSERT that omits `{column}` of {name} would then fail. \
+                     Give that ENUM column a default first."
                 ));
             }
             Err(error) => return reason(format!("It is unknown whether triggers can guarantee them: {error}")),

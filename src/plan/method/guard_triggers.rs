@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use sha2::{Digest, Sha256};
 
 use super::temporary_names::{GUARD_PREFIX, wait_at_streaming_gate};
-use crate::ddl::{Guard, Reason, parse};
+use crate::ddl::{Guard, Piece, Reason, parse};
 use crate::plan::check::missing_privilege;
 use crate::plan::facts::{NodeFacts, TableName};
 use crate::plan::{GuardObject, TableGuards, TriggerKind, needs};
@@ -26,11 +26,7 @@ impl TableGuards {
             let name = format!("{GUARD_PREFIX}{digest}_{}", tables.len() + 1);
             let full = format!("{}.{}", quote(home), quote(&name));
             for piece in guard.pieces(&full) {
-                let is_own = piece.parent.is_none();
-                let on = piece.parent.map_or_else(
-                    || table.clone(),
-                    |(database, name)| TableName::new(database.unwrap_or_else(|| table.database.clone()), name),
-                );
+                let (is_own, on) = (piece.parent.is_none(), Self::table_of(table, &piece));
                 let body = bodies
                     .entry((piece.local, !is_own, piece.moment.starts_with("AFTER"), on, piece.moment))
                     .or_default();
@@ -58,6 +54,14 @@ impl TableGuards {
         }
         let fence = guards.iter().any(|guard| matches!(guard, Guard::Fence { .. }));
         Some(Self { table: table.clone(), tables, triggers, local, fence })
+    }
+
+    /// The table that gets a piece of a guard of `guarded`.
+    pub(crate) fn table_of(guarded: &TableName, piece: &Piece) -> TableName {
+        match &piece.parent {
+            Some((database, name)) => TableName::new(database.as_ref().unwrap_or(&guarded.database), name),
+            None => guarded.clone(),
+        }
     }
 
     /// The guarded table, and the parents that have triggers too.
