@@ -123,6 +123,12 @@ async fn a_large_table_made_during_a_roll_follows_it_under_writes() -> Result<()
         assert_eq!(node.value(widened).await?.as_deref(), Some("bigint"));
         assert_eq!(node.value("SELECT SUM(total) FROM shop.next").await?, Some(writes.to_string()));
     }
+    // A replica of the last node has made the table with the narrow column too.
+    let last = &sandbox.nodes()[2];
+    let events = format!("SHOW BINLOG EVENTS IN '{}'", end_of_log(last).await.0);
+    let events: Vec<mysql_async::Row> = last.connect().await?.query(events).await.unwrap();
+    let texts = Vec::from_iter(events.iter().filter_map(|event| event.get::<String, _>("Info")));
+    assert!(texts.iter().any(|sql| sql.contains("ALTER TABLE `shop`.`next` ")));
     Ok(())
 }
 

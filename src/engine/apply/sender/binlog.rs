@@ -9,6 +9,7 @@
 //! | guards, and the triggers of shadow tables and backfills | only their DROP, at the end of the run |
 //! | the swap of a shadow table | its rows, the RENAME, and each step by which the table's own triggers move |
 //! | the triggers that keep an old table current | only their DROP, when that table is purged |
+//! | the repair of a table that somebody made during a roll | its ALTER TABLE, on the nodes that needed it |
 //! | the IST barrier | nothing |
 
 use super::no_wait;

@@ -21,7 +21,7 @@ use crate::engine::apply::context::{Context, answer_for_error};
 use crate::engine::apply::safeguard::send_error::SendError;
 use crate::engine::apply::sender::Sender;
 use crate::ordering::NodeDdl;
-use crate::plan::Method;
+use crate::plan::{Method, NOT_IN_BINLOG};
 use crate::run::{Answer, Fault, FaultKind, Goal, State};
 use crate::sql::{SessionSetup, TableName, without_secrets};
 use crate::text::shell_word;
@@ -175,7 +175,12 @@ async fn follow_first_node(cx: &Context<'_>, object: &Object, nodes: Range<usize
     let mut list = Vec::new();
     for node in nodes.filter(|node| definition(*node) != definition(0)) {
         let statements = repair_statements(object, definition(node), definition(0));
-        list.extend(statements.iter().map(|sql| NodeDdl::new(node, &setup, sql)));
+        // The node's replicas have made the table as the node has, so they need its repair too.
+        let logged = |(place, sql): (usize, &String)| NodeDdl {
+            logged_as: (!cx.plan.accepts(NOT_IN_BINLOG)).then_some(place),
+            ..NodeDdl::new(node, &setup, sql)
+        };
+        list.extend(statements.iter().enumerate().map(logged));
     }
     let is_safe = |ddl: &NodeDdl| ddl.sql.starts_with("ALTER TABLE ") && !may_be_rename(&ddl.sql);
     if list.iter().all(is_safe) { list } else { Vec::new() }
