@@ -1,6 +1,6 @@
 //! Checks free disk space: a rebuild or copy writes the table once more, and the receive queue of a node in RSU spills to disk.
 
-use super::site_answers::SiteQuestion;
+use super::site_answers::{LARGE_COPY_BYTES, SiteQuestion};
 use super::{Check, CheckInput, Finding, Inspect, Notes, STAGES_BEFORE_RUN, Stage};
 use crate::plan::Plan;
 use crate::plan::setup_notes::CHECK_DISK_ADVICE;
@@ -16,10 +16,6 @@ pub(super) const CHECK: Check = Check {
 
 /// A need below this many bytes gets no warning where free space is unknown: InnoDB itself writes more within minutes.
 const NEGLIGIBLE_BYTES: u64 = 100_000_000;
-
-/// A rebuild by the plain client needs room for its table too. But a copy's rows also enter each binary log, and from this size on they
-/// fill several files of it, so the run asks where it cannot see the disks.
-const LARGE_COPY_BYTES: u64 = 10_000_000_000;
 
 /// The free disk space, in bytes, that the plan may need on a node.
 pub(super) fn needed(plan: &Plan) -> u64 {

@@ -4,6 +4,10 @@ use super::{Finding, Verdict};
 use crate::plan::{Plan, Policy};
 use crate::reason_code::ReasonCode;
 
+/// A rebuild by the plain client needs room for its table too. But a copy's rows also enter each binary log, and from this size on they
+/// fill several files of it, so the run asks where it cannot see the disks.
+pub(crate) const LARGE_COPY_BYTES: u64 = 10_000_000_000;
+
 /// What only the people of a site may know.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SiteQuestion {
@@ -31,7 +35,9 @@ impl SiteQuestion {
         match self {
             Self::InsertIds => "no application draws numbers by LAST_INSERT_ID(expr)",
             Self::NamedLocks => "no application relies on GET_LOCK",
-            Self::Replicas => "such replicas have no filters or parallel threads, and give no dumps during a run",
+            Self::Replicas => {
+                "the replicas that the account cannot log in to have no filters or parallel threads, and give no dumps during a run"
+            }
             Self::DiskSpace => "each node has room for three times the largest table",
         }
     }

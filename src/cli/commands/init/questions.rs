@@ -2,18 +2,24 @@
 
 use crate::cli::terminal::consent::Terminal;
 use crate::cli::terminal::output;
-use crate::cluster::Connector;
+use crate::cluster::facts::disk_of;
+use crate::cluster::{Connector, Session};
 use crate::config::Settings;
 use crate::engine::runtime::named_locks;
+use crate::engine::runtime::replicas::find_audience;
 use crate::engine::usage::shows_all_queries;
 use crate::failure::Failure;
-use crate::plan::check::site_answers::SiteQuestion;
+use crate::plan::check::site_answers::{LARGE_COPY_BYTES, SiteQuestion};
 
 /// The codes of the new answers. Where nobody can be asked, it prints what to write into the file.
 pub(super) async fn ask(connector: &Connector, settings: &Settings, may_ask: bool) -> Result<Vec<String>, Failure> {
     let shows_locks = connector.observe_all(named_locks::holders).await.iter().all(|seen| matches!(seen, Ok(Some(_))));
-    let shown =
-        [(SiteQuestion::InsertIds, shows_all_queries(connector).await), (SiteQuestion::NamedLocks, shows_locks)];
+    let shown = [
+        (SiteQuestion::InsertIds, shows_all_queries(connector).await),
+        (SiteQuestion::NamedLocks, shows_locks),
+        (SiteQuestion::Replicas, sees_all_replicas(connector).await),
+        (SiteQuestion::DiskSpace, !needs_unseen_disk(connector).await),
+    ];
     let mut terminal = Terminal::open().filter(|_| may_ask);
     let mut answers = Vec::new();
     for (question, is_shown) in shown {
@@ -32,4 +38,23 @@ pub(super) async fn ask(connector: &Connector, settings: &Settings, may_ask: boo
         }
     }
     Ok(answers)
+}
+
+async fn sees_all_replicas(connector: &Connector) -> bool {
+    let audience = Box::pin(find_audience(connector, &[])).await;
+    let sees_all = audience.is_seen();
+    audience.close().await;
+    sees_all
+}
+
+/// Whether a table is so large that its copy would ask about the disks. A run asks if this look fails.
+async fn needs_unseen_disk(connector: &Connector) -> bool {
+    let Some(node) = connector.nodes().first() else { return false };
+    let large = format!(
+        "SELECT 1 FROM information_schema.tables WHERE data_length + index_length > {LARGE_COPY_BYTES} LIMIT 1"
+    );
+    let look = async |session: &mut Session| {
+        Ok(disk_of(session, "mysql").await?.is_err() && !session.query(&large).await?.is_empty())
+    };
+    connector.observe(node, look).await.unwrap_or(false)
 }

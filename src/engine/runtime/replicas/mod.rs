@@ -91,6 +91,10 @@ pub(crate) struct Audience {
 }
 
 impl Audience {
+    pub(crate) fn is_seen(&self) -> bool {
+        self.unseen.is_empty()
+    }
+
     /// A sentence on a replica for whose snapshots a swap cannot wait.
     pub(crate) fn describe_unawaited(&self) -> Option<String> {
         let behind = self.reached.iter().find(|replica| replica.stays_behind());
