@@ -81,8 +81,12 @@ pub(crate) struct Concerns {
     pub(crate) fill: Option<(String, Replay)>,
     /// The fills that are replayed before it.
     pub(crate) replays: Vec<LateWatch>,
+    /// The fences on the tables whose writes cascade into what it removes.
+    pub(crate) parents: Vec<WantedWatch>,
     /// What it takes away from readers that no replay covers.
     pub(crate) removes: Vec<RemovedSource>,
+    /// The table of which it fills a column that has a name which clients know.
+    pub(crate) fills_known_name: Option<TableName>,
     /// A query for a row in which a client has stored a value that this fill would overwrite.
     pub(crate) overwrites: Option<String>,
     /// The foreign keys that it adds, and that an earlier statement has dropped.
@@ -146,13 +150,23 @@ impl Past<'_> {
             };
             is_changed.then(|| (old.clone(), new.cloned()))
         };
+        let ends_here = |it: &&WantedWatch| matches!(it.purpose, Purpose::Cascade { .. }) && it.until == index;
+        let parents = analysis.backfill.watches.iter().filter(|_| next.kind == SentKind::Schema).filter(ends_here);
+        let parents = Vec::from_iter(parents.cloned());
         Concerns {
-            tables: history.tables_used_by(index),
+            // A parent's definition shows its own parents.
+            tables: history
+                .tables_used_by(index)
+                .into_iter()
+                .chain(parents.iter().map(|it| it.table.clone()))
+                .collect(),
+            parents,
             reads: before.iter().filter(|source| history.is_read_by(index, source)).cloned().collect(),
             changes: before.iter().filter_map(change).collect(),
             fill: self.fill(history, next),
             removes: self.removed_sources(history, &before, &replays, next),
             replays,
+            fills_known_name: table_with_known_name(analysis).cloned(),
             overwrites: overwritten_values_query(analysis),
             restores_keys: restored_keys(analyses),
             opens: match next.kind {
@@ -281,10 +295,14 @@ impl Past<'_> {
     }
 }
 
+fn table_with_known_name(analysis: &Analysis) -> Option<&TableName> {
+    let is_target = |watch: &&WantedWatch| matches!(watch.purpose, Purpose::Target { .. });
+    analysis.backfill.watches.iter().find(is_target).map(WantedWatch::table)
+}
+
 /// Where a fill writes a new column or table under a name that clients know, they may have been there first.
 fn overwritten_values_query(analysis: &Analysis) -> Option<String> {
-    let is_target = |watch: &&WantedWatch| matches!(watch.purpose, Purpose::Target { .. });
-    let table = analysis.backfill.watches.iter().find(is_target)?.table.quoted();
+    let table = table_with_known_name(analysis)?.quoted();
     let parts = analysis.backfill.rows.as_ref()?.parts.as_ref().filter(|parts| parts.shown.is_none())?;
     Some(format!("SELECT 1 FROM {table} WHERE NOT ({}) LIMIT 1", parts.only_where.as_ref()?))
 }

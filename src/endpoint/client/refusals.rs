@@ -58,8 +58,8 @@ impl Client {
 
     /// The error for a procedure or a block whose DDL could hang the cluster.
     pub(super) async fn objection_to_ddl(&self, text: &str, asked: &Intent) -> Option<Reply> {
-        // The planner could not read the tables that this session has locked.
-        if self.locks.is_some() || !may_hold_ddl(text, asked, self.dialect) {
+        const UNDER_LOCK: &str = "It stands under LOCK TABLES, where it cannot be planned.";
+        if !may_hold_ddl(text, asked, self.dialect) {
             return None;
         }
         let (reply, answer) = oneshot::channel();
@@ -72,7 +72,7 @@ impl Client {
             expects_rollback: true,
             was_too_large: false,
             sql,
-            needs_own_session: None,
+            needs_own_session: self.locks.is_some().then_some(UNDER_LOCK),
             dialect: self.dialect,
             backend,
             reply,

@@ -15,6 +15,8 @@ use crate::ordering::CLUSTER_HANG;
 use crate::plan::{COPIED_MEANWHILE, DATA_LOSS, Method, Plan, PlannedStatement, WRITE_STALL};
 use crate::report::run::one_line;
 
+const UNKNOWN_CONTENT: &str = "It is unknown what it runs, so it may destroy data.";
+
 impl Migration<'_> {
     /// Refuses a CALL or a block that must not run, or asks about it. The client's transaction stays open.
     pub(super) async fn inspect_call(
@@ -25,6 +27,10 @@ impl Migration<'_> {
         signals: &mut Signals,
     ) -> Result<(), ClientError> {
         let Ok(session) = ToolSession::read(&mut *change.backend.lock().await, "DO 0").await? else { return Ok(()) };
+        if let Some(why) = change.needs_own_session {
+            let unknown = (DATA_LOSS, format!("{UNKNOWN_CONTENT} {why}"));
+            return self.ask_about_call((change, &session), vec![unknown], endpoint, sink, signals).await;
+        }
         self.plan_and_ask((change, &session), false, endpoint, sink, signals).await.map(drop)
     }
 
@@ -75,9 +81,24 @@ impl Migration<'_> {
                 CallProtection::Hold(exposed) => (exposed, None),
                 CallProtection::Question(warning) => (Exposed::default(), Some(warning)),
             };
+        let mut conditions = Vec::from_iter(planned.plan.shown().statements.iter().flat_map(unprotected));
+        conditions.extend(hang.map(|text| (CLUSTER_HANG, text)));
+        self.ask_about_call((change, session), conditions, endpoint, sink, signals).await?;
+        Ok(Some((planned.plan, exposed)))
+    }
+
+    /// Asks about those `conditions` that the user has not accepted yet: each code, and why.
+    async fn ask_about_call(
+        &mut self,
+        (change, session): (&Change, &ToolSession),
+        conditions: Vec<(&'static str, String)>,
+        endpoint: &Endpoint,
+        sink: &mut dyn Listener,
+        signals: &mut Signals,
+    ) -> Result<(), ClientError> {
+        let (sql, id) = (&change.sql, statement_id(session.default_database(), &change.sql, change.dialect));
         let mut question = Question::about(&id, sql);
-        let shown = planned.plan.shown();
-        for (code, text) in shown.statements.iter().flat_map(unprotected).chain(hang.map(|text| (CLUSTER_HANG, text))) {
+        for (code, text) in conditions {
             if !self.terms.accepts(code, &id) {
                 question.add(code, text);
             }
@@ -90,7 +111,7 @@ impl Migration<'_> {
             return Err(error);
         }
         self.terms.accepted.extend(question.answers());
-        Ok(Some((planned.plan, exposed)))
+        Ok(())
     }
 }
 
@@ -106,7 +127,7 @@ fn unprotected(statement: &PlannedStatement) -> Vec<(&'static str, String)> {
         found.push((WRITE_STALL, format!("`{sql}` stops all writes for longer than max_stall.")));
     }
     if statement.decided_by.iter().any(|code| code == "not-followed") {
-        found.push((DATA_LOSS, format!("It is unknown what it runs, so it may destroy data. {}", statement.why())));
+        found.push((DATA_LOSS, format!("{UNKNOWN_CONTENT} {}", statement.why())));
     }
     found
 }

@@ -15,7 +15,8 @@ use crate::usage::lower;
 #[derive(Clone, Debug)]
 pub struct LateWatch {
     pub(super) wanted: WantedWatch,
-    pub(super) earlier: Earlier,
+    /// `None` for the fence on a parent, which only keeps cascades from passing another watch.
+    pub(super) earlier: Option<Earlier>,
     /// The columns that the statement drops or redefines. Empty if it removes rows.
     columns: Vec<String>,
 }
@@ -23,7 +24,7 @@ pub struct LateWatch {
 impl LateWatch {
     pub(in crate::plan) fn of_fill(wanted: WantedWatch, fill: EarlierFill, analysis: &Analysis) -> Self {
         let columns = changed_columns(analysis).map(|column| column.name.clone()).collect();
-        Self { wanted, earlier: Earlier::Fill(fill), columns }
+        Self { wanted, earlier: Some(Earlier::Fill(fill)), columns }
     }
 
     /// The fence on columns of one table, behind which `query` must still give their `checksums`.
@@ -47,7 +48,18 @@ impl LateWatch {
             comparable: Err("it has checksums"),
         };
         let wanted = WantedWatch { table: first.table.clone(), from: 0, until: 0, purpose, fenced, replay: None };
-        Some(Self { wanted, earlier: Earlier::Read { query, checksums }, columns })
+        Some(Self { wanted, earlier: Some(Earlier::Read { query, checksums }), columns })
+    }
+
+    /// Adds to `watches` those of the fences on `parents` that keep a cascade out of a watched table. A cascade fires no trigger, so
+    /// one that came after the check would go unseen.
+    pub(crate) fn add_fences_on_parents(watches: &mut Vec<Self>, parents: &[WantedWatch]) {
+        let fence = |wanted: &WantedWatch| {
+            let Purpose::Cascade { into } = &wanted.purpose else { return None };
+            let child = watches.iter().find(|watch| watch.table() == into)?;
+            Some(Self { wanted: wanted.clone(), earlier: None, columns: child.columns.clone() })
+        };
+        watches.extend(Vec::from_iter(parents.iter().filter_map(fence)));
     }
 
     pub(crate) fn table(&self) -> &TableName {

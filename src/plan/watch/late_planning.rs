@@ -31,14 +31,14 @@ pub(crate) fn drop_accepted_orphan_checks(analyses: &mut [Analysis], accepted: &
 }
 
 /// The watches of the situation, placed among the analyses of a plan.
-pub(in crate::plan) fn placed(analyses: &[Analysis], situation: &Situation<'_>) -> Vec<(WantedWatch, Earlier)> {
+pub(in crate::plan) fn placed(analyses: &[Analysis], situation: &Situation<'_>) -> Vec<(WantedWatch, Option<Earlier>)> {
     let place = |watch: &LateWatch| Some((watch.wanted_in(analyses)?, watch.earlier.clone()));
     situation.late_watches.iter().filter_map(place).collect()
 }
 
 /// Gives the planned statements their watches. Where triggers are not possible, the replay and the check run without them.
 pub(in crate::plan) fn attach(
-    placed: Vec<(WantedWatch, Earlier)>,
+    placed: Vec<(WantedWatch, Option<Earlier>)>,
     planned: &mut [PlannedStatement],
     situation: &Situation<'_>,
 ) {
@@ -46,13 +46,22 @@ pub(in crate::plan) fn attach(
     let taken = u32::MAX as usize;
     for (number, (wanted, earlier)) in placed.into_iter().enumerate() {
         let Some(within) = planned.get_mut(wanted.from - 1..wanted.until) else { continue };
-        let mut watch = wanted.recording_watch(taken + number, wanted.replay.as_ref(), within, situation);
-        if wanted.objection(within, situation).is_some() {
+        let objection = wanted.objection(within, situation);
+        let mut watch = match (&earlier, &objection) {
+            (Some(_), _) => wanted.recording_watch(taken + number, wanted.replay.as_ref(), within, situation),
+            (None, None) => wanted.watch(taken + number, None, None),
+            (None, Some(why)) => {
+                wanted.without_triggers(why, within, situation);
+                continue;
+            }
+        };
+        if objection.is_some() {
             (watch.triggers, watch.narrow) = (Vec::new(), true);
         }
         if let Some(statement) = within.last_mut().filter(|last| last.method() != Method::Refuse) {
+            statement.reasons.extend(earlier.is_none().then(|| wanted.fence_reason()));
             statement.if_written.extend(wanted.questions_on(&watch, situation));
-            statement.watches.push(Watch { earlier: Some(earlier), ..watch });
+            statement.watches.push(Watch { earlier, ..watch });
         }
     }
 }

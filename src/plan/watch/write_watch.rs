@@ -335,7 +335,7 @@ impl WantedWatch {
     }
 
     /// `home` is the journal's database, in which the triggers record writes.
-    fn watch(&self, number: usize, replay: Option<&Replayed>, home: Option<&str>) -> Watch {
+    pub(super) fn watch(&self, number: usize, replay: Option<&Replayed>, home: Option<&str>) -> Watch {
         let Self { table, from, purpose, fenced, .. } = self;
         let narrow = replay.is_none() && self.is_narrow();
         // Every LOCK TABLES on one table gets the same name, so that they share the triggers.

@@ -15,6 +15,8 @@ pub fn tests() -> Vec<Test> {
         test!(Quick, a_call_is_asked_about_what_it_would_destroy),
         test!(Full, a_checksum_notices_a_flag_that_has_moved),
         test!(Full, a_delete_after_a_copy_loses_no_write),
+        test!(Full, the_drop_of_a_moved_column_fences_each_ancestor),
+        test!(Full, a_client_that_comes_during_a_gap_is_asked_about),
     ]
 }
 
@@ -55,6 +57,11 @@ async fn a_call_is_asked_about_what_it_would_destroy() -> Result<(), Error> {
     let deploy = Deploy::start(&sandbox, "gap_call", &[]);
     assert_eq!(error_code(deploy.session(&[]).await.query_drop("CALL step()").await), Some(NEEDS_ANSWER));
     assert_says(&deploy.exit(1), &["data-loss@", "copied-meanwhile@"]);
+    let deploy = Deploy::start(&sandbox, "gap_call", &[]);
+    let mut locking = deploy.session(&["LOCK TABLES t WRITE"]).await;
+    assert_eq!(error_code(locking.query_drop("CALL step()").await), Some(NEEDS_ANSWER));
+    locking.query_drop("UNLOCK TABLES").await.unwrap();
+    assert_says(&deploy.exit(1), &["data-loss@", "under LOCK TABLES"]);
     assert_eq!(value(&sandbox, COLUMNS).await?, "id,p,code,v");
     let deploy = Deploy::start(&sandbox, "gap_call", &["--accept", "data-loss,copied-meanwhile"]);
     deploy.session(&["CALL step()"]).await;
@@ -73,6 +80,34 @@ async fn a_delete_after_a_copy_loses_no_write() -> Result<(), Error> {
     assert_eq!(error_code(tool.query_drop("DELETE FROM t WHERE id < 100").await), Some(NEEDS_ANSWER));
     assert_says(&deploy.exit(1), &["copied-meanwhile"]);
     assert_eq!(value(&sandbox, "SELECT v FROM gap_archive.t WHERE id = 1").await?, "7");
+    Ok(())
+}
+
+async fn the_drop_of_a_moved_column_fences_each_ancestor() -> Result<(), Error> {
+    const FAMILY: &str = "CREATE TABLE a (id INT PRIMARY KEY);
+        CREATE TABLE b (id INT PRIMARY KEY, FOREIGN KEY (id) REFERENCES a (id) ON DELETE CASCADE);
+        CREATE TABLE t (id INT PRIMARY KEY, v INT, FOREIGN KEY (id) REFERENCES b (id) ON DELETE CASCADE);
+        INSERT INTO a VALUES (1); INSERT INTO b VALUES (1); INSERT INTO t VALUES (1, 7)";
+    let sandbox = shared().await;
+    loaded(&sandbox, "gap_cascade", FAMILY).await;
+    let deploy = Deploy::start(&sandbox, "gap_cascade", &["--accept", "data-loss"]);
+    let moved = ["CREATE TABLE detail (id INT PRIMARY KEY, v INT)", "INSERT INTO detail SELECT id, v FROM t"];
+    deploy.session(&[&moved[..], &["ALTER TABLE t DROP v"]].concat()).await;
+    let fenced = ["a", "b"].map(|table| format!("writes to gap_cascade.{table} that could cascade into gap_cascade.t"));
+    assert_says(&deploy.exit(0).expect_code(0), &[&fenced[0], &fenced[1]]);
+    assert_eq!(value(&sandbox, "SELECT v FROM gap_cascade.detail").await?, "7");
+    Ok(())
+}
+
+async fn a_client_that_comes_during_a_gap_is_asked_about() -> Result<(), Error> {
+    let sandbox = shared().await;
+    loaded(&sandbox, "gap_late", TABLES).await;
+    let deploy = Deploy::start(&sandbox, "gap_late", &[]);
+    let mut tool = deploy.session(&["ALTER TABLE t CHANGE v was INT, ADD v INT"]).await;
+    let mut client = sandbox.nodes()[1].connect().await?;
+    client.query_drop("SET wsrep_sync_wait = 7; USE gap_late; UPDATE t SET v = v + 1 WHERE id = 1").await.unwrap();
+    assert_eq!(error_code(tool.query_drop("UPDATE t SET v = was").await), Some(NEEDS_ANSWER));
+    assert_says(&deploy.exit(1), &["copied-meanwhile@"]);
     Ok(())
 }
 

@@ -517,7 +517,9 @@ async fn no_committed_chunk_runs_again() -> Result<(), Error> {
         database(&sandbox, name).await;
         let node = &sandbox.nodes()[0];
         node.execute_in(name, made).await?;
-        let start = || ran(migrate(&sandbox, &["--accept", "no-rollback"], &script(&sandbox, name, sql)));
+        // The repair below is a write to the source of a copy that stands still.
+        let start =
+            || ran(migrate(&sandbox, &["--accept", "no-rollback,copied-meanwhile"], &script(&sandbox, name, sql)));
         let logged = format!("set statement wsrep_sync_wait = 1 for select count(*) from {name}.log");
         start().expect_code(1);
         assert_ne!(node.value(&logged).await?.as_deref(), Some("0"), "{sql} has committed no chunk");

@@ -162,7 +162,8 @@ impl Replayer<'_> {
             let shown_key =
                 [Some(stored), computed].into_iter().flatten().map(|it| &it.shown_key).find(|it| !it.is_empty());
             let key = shown_key.cloned().unwrap_or_else(|| row.key.join(", "));
-            let has_gap = !row.is_cleared() && computed.is_some_and(|computed| stored.lacks_any_of(computed));
+            let has_gap =
+                !self.judge.may_be_cleared(row) && computed.is_some_and(|computed| stored.lacks_any_of(computed));
             let shown = describe(&key, stored, computed.ok_or(failure.unwrap_or_default()));
             Judged { row: row.clone(), verdict, has_gap, shown }
         };

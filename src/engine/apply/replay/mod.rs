@@ -111,6 +111,7 @@ impl<'a> Replayer<'a> {
             Some(fill) => fill.fires_triggers,
             None => plan.statement(replay.statement).and_then(|it| it.rows()).is_some_and(|rows| rows.fires_triggers),
         };
+        judge.null_cannot_stay = replay.where_null.is_some() && !fires_triggers;
         Ok(Self {
             open,
             replay,

@@ -4,7 +4,7 @@
 //! |---|---|---|
 //! | a client, but not its new columns | replay | replay |
 //! | a client has stored a value in its new columns | replay | the user's answer, also one given in advance |
-//! | a client has cleared one of them | the user's answer, also one given in advance | the same |
+//! | a client has cleared one of them, or nothing shows whether one has | the user's answer, also one given in advance | the same |
 //! | no record says so, and writes have passed the triggers | replay | the user's answer to this stop |
 //! | no record says so, and no client can have | the user's answer to this stop | the user's answer to this stop |
 
@@ -88,7 +88,7 @@ pub(super) fn describe(key: &str, stored: &Values, computed: Result<&Values, &st
 pub(super) enum Unwatched {
     /// Each value that the fill has not stored itself has got a record.
     WithFingerprints,
-    /// Any value may be a client's.
+    /// Any value may be a client's, and a client may have cleared any column that holds a default.
     Blindly,
 }
 
@@ -105,6 +105,9 @@ pub(super) struct Judge {
     cascades_into_new_columns: bool,
     /// The backfill gives other values the second time, and its own writes are among the records.
     distrusts_records: bool,
+    /// The column is about to become NOT NULL, so a value that was cleared counts as cleared before the fill. That does not hold
+    /// where the fill would fire a trigger for that row a second time.
+    pub(super) null_cannot_stay: bool,
     /// Writes have passed the triggers, and no longer do.
     pub(super) is_bypassed: bool,
     pub(super) unwatched: Option<Unwatched>,
@@ -135,6 +138,7 @@ impl Judge {
             cascades_into_rows: source.foreign_keys.iter().any(ForeignKey::cascades),
             cascades_into_new_columns: cascades_into(&filled) || replay.copies.is_none() && cascades_into(&key),
             distrusts_records: replay.records_own_writes && read.iter().any(is_restamped),
+            null_cannot_stay: false,
             is_bypassed: false,
             unwatched: None,
         }
@@ -142,6 +146,11 @@ impl Judge {
 
     pub(super) fn keep_client_values(&mut self) {
         self.answer.get_or_insert(Verdict::Keep);
+    }
+
+    /// Whether a default in the row may be what a client has stored, and not what the fill has missed.
+    pub(super) fn may_be_cleared(&self, row: &Row) -> bool {
+        row.is_cleared() || self.unwatched == Some(Unwatched::Blindly) && !self.null_cannot_stay
     }
 
     /// `is_gone`: the source has no such row.
@@ -178,7 +187,7 @@ impl Judge {
             _ if self.replays_unseen(row) => Verdict::Replay,
             (_, Change::Nothing) => Verdict::Current,
             (Writer::ClientOfSource, _) => Verdict::Replay,
-            (Writer::ClientOfNewColumns, Change::Fills) if !row.is_cleared() => Verdict::Replay,
+            (Writer::ClientOfNewColumns, Change::Fills) if !self.may_be_cleared(row) => Verdict::Replay,
             (Writer::ClientOfNewColumns, _) => self.answer.unwrap_or(Verdict::Ask),
             (Writer::Unknown, Change::Fills) if self.is_bypassed => Verdict::Replay,
             (Writer::Unknown, _) => Verdict::Doubt,
@@ -250,6 +259,16 @@ mod tests {
         let resumed = Judge { answer_to_stop: Some(Verdict::Replay), ..judge };
         assert_eq!(resumed.verdict(&row(&[WatchRecord::Doubted]), false, Change::Overwrites), Verdict::Replay);
         assert_eq!(resumed.verdict(&row(&[]), false, Change::Overwrites), Verdict::Doubt);
+    }
+
+    #[test]
+    fn without_fingerprints_no_default_counts_as_unfilled() {
+        let blind = || Judge { unwatched: Some(Unwatched::Blindly), ..Judge::default() };
+        assert_eq!(blind().verdict(&row(&[]), false, Change::Fills), Verdict::Ask);
+        let keeps = Judge { answer: Some(Verdict::Keep), ..blind() };
+        assert_eq!(keeps.verdict(&row(&[]), false, Change::Fills), Verdict::Keep);
+        let before_not_null = Judge { null_cannot_stay: true, ..blind() };
+        assert_eq!(before_not_null.verdict(&row(&[]), false, Change::Fills), Verdict::Replay);
     }
 
     #[test]

@@ -210,10 +210,7 @@ pub(crate) async fn take_back(cx: &mut Context<'_>) -> Result<(), ClusterError> 
     let has_past = |watch: &Watch| watch.from <= passed || watch.earlier.is_some() || watch.replay.is_some();
     let must_stay = |name: &str| live(pass).any(|watch| watch.name == name && has_past(watch));
     for watch in Vec::from_iter(live(pass).filter(|watch| !must_stay(&watch.name))) {
-        cx.watcher.fence.lower(&watch.name).await;
-        guards::remove(cx, 0..cx.nodes.len(), watch.triggers.iter()).await?;
-        cx.nodes.reloads.add(watch.table.clone(), 0..cx.nodes.all.len());
-        cx.watcher.made.remove(&watch.name);
+        drop_watch(cx, watch).await?;
     }
     Ok(())
 }
@@ -227,12 +224,17 @@ async fn remove(cx: &mut Context<'_>, passed: usize) -> Result<(), ClusterError>
         if is_needed(watch) || cx.watcher.removed.contains(&format!("{} {until}", watch.name)) {
             continue;
         }
-        cx.watcher.fence.lower(&watch.name).await;
-        guards::remove(cx, 0..cx.nodes.len(), watch.triggers.iter()).await?;
-        cx.nodes.reloads.add(watch.table.clone(), 0..cx.nodes.all.len());
-        cx.watcher.made.remove(&watch.name);
+        drop_watch(cx, watch).await?;
         cx.watcher.removed.insert(format!("{} {until}", watch.name));
     }
+    Ok(())
+}
+
+async fn drop_watch(cx: &mut Context<'_>, watch: &Watch) -> Result<(), ClusterError> {
+    cx.watcher.fence.lower(&watch.name).await;
+    guards::remove(cx, 0..cx.nodes.len(), watch.triggers.iter()).await?;
+    cx.nodes.reloads.add(watch.table.clone(), 0..cx.nodes.all.len());
+    cx.watcher.made.remove(&watch.name);
     Ok(())
 }
 

@@ -1,6 +1,6 @@
 //! Whether clients use a table. A gap on a table that nobody uses is no question.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::probe::Probe;
 use crate::cluster::facts::written::{QUIET_SECONDS, last_write, written_among};
@@ -13,6 +13,8 @@ pub(super) struct Clients {
     /// Whether clients write to a table, by the name in lower case that it had when the tool came. The tool's own statements hide
     /// that later, so an answer stays.
     writes: BTreeMap<TableName, bool>,
+    /// The tables, in lower case, that clients used when a gap was opened. The user has been asked about these.
+    pub(super) seen_at_gap: BTreeSet<TableName>,
     /// The node and thread id of the tool's sessions, and of our own.
     pub(super) aside: Vec<(String, u64)>,
 }

@@ -241,6 +241,7 @@ impl<'a> Sources<'a> {
                 .map(|table| format!("The fill is first replayed on the rows of {table} that clients have written.")),
         );
         self.check_sources(&mut care, &readers, dialect).await;
+        LateWatch::add_fences_on_parents(&mut care.watches, &care.concerns.parents);
         self.check_targets_and_keys(&mut care).await?;
         self.check_gaps(&mut care).await?;
         Ok(care)
@@ -268,8 +269,21 @@ impl<'a> Sources<'a> {
         self.clients.watch(&self.probe, &renamed).await?;
         for gap in std::mem::take(&mut care.concerns.opens) {
             if self.clients.use_any(&self.probe, &gap.tables).await? {
+                self.clients.seen_at_gap.extend(gap.tables.iter().map(lower));
                 care.conditions.push((gap.code, gap.text));
             }
+        }
+        // Clients may have come since the gap was opened. A write that finds the new column empty, and leaves it so, has no trace.
+        if let Some(table) = &care.concerns.fills_known_name
+            && !self.clients.seen_at_gap.contains(&lower(table))
+            && care.conditions.iter().all(|(code, _)| *code != COPIED_MEANWHILE)
+            && self.clients.use_any(&self.probe, std::slice::from_ref(table)).await?
+        {
+            let text = format!(
+                "Clients use {table}, and have found a name that they know empty. What they have written until now can be \
+                 wrong or lost."
+            );
+            care.conditions.push((COPIED_MEANWHILE, text));
         }
         Ok(())
     }
