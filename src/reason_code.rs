@@ -264,6 +264,8 @@ reason_codes! {
         StaleColumnNames "stale-column-names",
         CachedStatement "cached-statement",
         ClientHangs "client-hangs",
+        UnseenStreaming "unseen-streaming",
+        OnlinePartitionCopy "online-partition-copy",
         ServerCrash "server-crash",
         ForeignDdl "foreign-ddl",
         ForeignTimeZone "foreign-time-zone",

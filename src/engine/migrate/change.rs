@@ -212,10 +212,9 @@ impl Migration<'_> {
         self.note_care(care, change.dialect).await;
         let changes_nothing = plan.passes.is_empty();
         let (version, home) = (plan.server_version.clone(), &self.settings.journal.database);
-        self.shortcut
-            .get_or_insert_with(|| Shortcut::new(NewTables::new(profile, version), home))
-            .speller
-            .invalidate_graph();
+        let shortcut = self.shortcut.get_or_insert_with(|| Shortcut::new(NewTables::new(profile, version), home));
+        shortcut.speller.invalidate_graph();
+        shortcut.needs_purge_pause |= plan.pauses_purge;
         let reply = if changes_nothing {
             // The plan has no pass, but the client expects the server's answer.
             let source = plan.statements.last().map(|statement| &statement.source);

@@ -39,6 +39,8 @@ const REPLICATES_IN_TOI_QUERY: &str =
 pub(super) struct Shortcut {
     pub(super) tables: NewTables,
     pub(super) speller: Speller,
+    /// DDL in TOI can stop the nodes' purge, and only a run pauses that. So no statement takes the fast path.
+    pub(super) needs_purge_pause: bool,
     /// The tables that were changed since the nodes were last compared, and by how many statements.
     unverified: (BTreeSet<TableName>, usize),
     verified_at: Instant,
@@ -46,7 +48,13 @@ pub(super) struct Shortcut {
 
 impl Shortcut {
     pub(super) fn new(tables: NewTables, home: &str) -> Self {
-        Self { tables, speller: Speller::new(home), unverified: Default::default(), verified_at: Instant::now() }
+        Self {
+            tables,
+            speller: Speller::new(home),
+            needs_purge_pause: false,
+            unverified: Default::default(),
+            verified_at: Instant::now(),
+        }
     }
 }
 
@@ -59,7 +67,7 @@ impl Migration<'_> {
         endpoint: &Endpoint,
         sink: &mut dyn Listener,
     ) -> Result<Option<Reply>, Failure> {
-        let tables = self.shortcut.as_ref().map(|shortcut| &shortcut.tables);
+        let tables = self.shortcut.as_ref().filter(|it| !it.needs_purge_pause).map(|shortcut| &shortcut.tables);
         let plan = tables.and_then(|tables| plan_of_shortcut(tables, change, session, &self.terms, self.settings));
         if plan.is_none()
             || self.shortcut.as_ref().is_some_and(|it| it.verified_at.elapsed() > MAX_UNVERIFIED_BATCH_TIME)

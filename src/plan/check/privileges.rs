@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Check, CheckInput, Inspect, Notes, STAGES_BEFORE_RUN, Stage, Verdict};
 use crate::ddl::ast::Kind;
+use crate::ordering::CLUSTER_HANG;
 use crate::plan::accounts::is_read_only;
 use crate::plan::facts::NodeFacts;
 use crate::plan::privileges::routine_word;
@@ -192,6 +193,10 @@ fn privileges_for_run(input: &CheckInput<'_>, facts: &NodeFacts) -> Vec<(&'stati
         rights.push(("CONNECTION ADMIN", " The policy closes clients' sessions (after_drain_timeout)."));
     } else if input.plan.policy.move_pools && input.uses_rsu() {
         rights.push(("CONNECTION ADMIN", " The policy closes clients' sessions (move_pools)."));
+    } else if input.plan.adds_triggers() && !input.plan.accepts(CLUSTER_HANG) {
+        let why = " A client that begins to stream under the run's triggers must be closed, or the nodes can differ. \
+                   `--accept cluster-hang` takes that risk.";
+        rights.push(("CONNECTION ADMIN", why));
     }
     rights
 }

@@ -137,11 +137,12 @@ impl Counter<'_> {
 
         if let Some(mut deletion) = analysis.backfill.deletes.take() {
             let counted = Vec::from_iter(analysis.backfill.matched.iter().zip(counts));
+            let mut is_known = true;
             for other in &mut deletion.others {
-                self.count_deleted(session, other, &counted).await;
+                is_known &= self.count_deleted(session, other, &counted).await.is_ok();
             }
-            self.count_deleted(session, &mut deletion, &counted).await;
-            is_few &= !has_chunks || deletion.min_cascaded_rows(false) <= Some(most);
+            is_known &= self.count_deleted(session, &mut deletion, &counted).await.is_ok();
+            is_few &= is_known && (!has_chunks || deletion.min_cascaded_rows(false) <= Some(most));
             analysis.backfill.deletes = Some(deletion);
         }
         (analysis.backfill.few, analysis.backfill.expected, analysis.backfill.row_bytes) =
@@ -175,14 +176,15 @@ impl Counter<'_> {
         session: &mut Session,
         deletion: &mut Deletion,
         counted: &[(&MatchedRows, Option<(u64, u64)>)],
-    ) {
+    ) -> Result<(), ClusterError> {
         let own = counted.iter().find(|(matched, _)| matched.table == deletion.table);
         let (from, rows) = own.and_then(|(matched, count)| Some((&*matched.from, (*count)?.0))).unzip();
         deletion.rows = rows;
         if self.sizes.get(&deletion.table).is_some_and(|facts| !facts.referred_by.is_empty()) {
-            let cascades = Box::pin(cascades::follow(session, deletion, from, Instant::now() + self.patience())).await;
-            deletion.cascades = cascades.unwrap_or_default();
+            let deadline = Instant::now() + self.patience();
+            deletion.cascades = Box::pin(cascades::follow(session, deletion, from, deadline)).await?;
         }
+        Ok(())
     }
 
     /// What the run would object to the chunks of a statement.
