@@ -6,12 +6,13 @@ use super::refusal::{self, ClientError};
 use super::tool_session::{ToolSession, broken_session_failure};
 use super::without_run::{self, CallProtection};
 use crate::ddl::ast::Kind;
-use crate::endpoint::{Change, Endpoint, Reply};
+use crate::endpoint::{Change, Endpoint, Reply, digest};
 use crate::engine::Signals;
 use crate::engine::apply::safeguard::write_hold::Exposed;
 use crate::engine::runtime::reporter::Listener;
 use crate::failure::{ExitCode, Failure};
 use crate::ordering::CLUSTER_HANG;
+use crate::plan::past::Sent;
 use crate::plan::{COPIED_MEANWHILE, DATA_LOSS, Method, Plan, PlannedStatement, WRITE_STALL};
 use crate::report::run::one_line;
 
@@ -28,8 +29,13 @@ impl Migration<'_> {
     ) -> Result<(), ClientError> {
         let Ok(session) = ToolSession::read(&mut *change.backend.lock().await, "DO 0").await? else { return Ok(()) };
         if let Some(why) = change.needs_own_session {
-            let unknown = (DATA_LOSS, format!("{UNKNOWN_CONTENT} {why}"));
-            return self.ask_about_call((change, &session), vec![unknown], endpoint, sink, signals).await;
+            let unknown = vec![
+                (DATA_LOSS, format!("{UNKNOWN_CONTENT} {why}")),
+                (COPIED_MEANWHILE, "It may lose writes with the source of a fill.".to_owned()),
+                (WRITE_STALL, "It may stop all writes for longer than max_stall.".to_owned()),
+                (CLUSTER_HANG, "It may have DDL that can hang the cluster.".to_owned()),
+            ];
+            return self.ask_about_call((change, &session), unknown, endpoint, sink, signals).await;
         }
         self.plan_and_ask((change, &session), false, endpoint, sink, signals).await.map(drop)
     }
@@ -82,9 +88,37 @@ impl Migration<'_> {
                 CallProtection::Question(warning) => (Exposed::default(), Some(warning)),
             };
         let mut conditions = Vec::from_iter(planned.plan.shown().statements.iter().flat_map(unprotected));
+        conditions.extend(self.sources_at_risk((change, session), &planned.plan).await?);
         conditions.extend(hang.map(|text| (CLUSTER_HANG, text)));
         self.ask_about_call((change, session), conditions, endpoint, sink, signals).await?;
         Ok(Some((planned.plan, exposed)))
+    }
+
+    /// The conditions for the DDL of a CALL that removes what the tool has read before. No replay and no fence can stand inside it.
+    async fn sources_at_risk(
+        &mut self,
+        (change, session): (&Change, &ToolSession),
+        plan: &Plan,
+    ) -> Result<Vec<(&'static str, String)>, Failure> {
+        let mut found = Vec::new();
+        for statement in plan.statements.iter().filter(|it| it.rows().is_none() && !it.destroys.is_empty()) {
+            let (sql, database) = (statement.source.sql.clone(), statement.source.database.clone());
+            let text = format!(
+                "`{}` removes what the tool has read, and can lose what clients have written since.",
+                one_line(&sql)
+            );
+            let sent = Sent {
+                digest: digest(&sql, change.dialect, &[]),
+                sql,
+                database,
+                settings: session.sets(),
+                ..Sent::default()
+            };
+            if !self.examine(sent, change.dialect).await?.needs_nothing() {
+                found.push((COPIED_MEANWHILE, text));
+            }
+        }
+        Ok(found)
     }
 
     /// Asks about those `conditions` that the user has not accepted yet: each code, and why.

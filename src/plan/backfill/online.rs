@@ -69,9 +69,10 @@ impl RowHistory {
     fn fences_on_key(&self, change: &RowChange, chunks: &Chunks, shape: OnlineShape) -> Vec<WantedWatch> {
         let is_surrogate = matches!(chunks.key.as_slice(), [only] if only.kind == KeyKind::Number);
         let fires_twice = change.verb == Some(Verb::Update) && change.footprint.runs_trigger;
+        let fills_too = change.written_columns().any(|place| self.added.contains_key(&place));
         let is_held = match shape {
             OnlineShape::NewColumns => true,
-            OnlineShape::Idempotent => !is_surrogate || fires_twice,
+            OnlineShape::Idempotent => !is_surrogate || fires_twice || fills_too,
             OnlineShape::ReplayedCopy | OnlineShape::Archiving => false,
         };
         let Some(fence) = self.watch_for_walked_key(change).filter(|_| is_held) else { return Vec::new() };

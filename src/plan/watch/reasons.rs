@@ -69,6 +69,10 @@ impl WantedWatch {
             Purpose::NewValues => "Add the column with the default NULL, and fill it in one UPDATE.".to_owned(),
             Purpose::TriggerGap => "Keep the trigger until CREATE OR REPLACE TRIGGER replaces it.".to_owned(),
             Purpose::KeyGap { .. } => "Drop and add the key in one statement.".to_owned(),
+            Purpose::Cascade { into } => format!(
+                "Only the writes that could cascade into {into} are rejected, such as a DELETE. If the application sends none, \
+                 accepting the errors costs nothing."
+            ),
             _ => "Let the application stop using the source first, and remove that in a later migration.".to_owned(),
         };
         Vec::from_iter(watch.rejects_ordinary_writes().then(|| IfWritten::LongFence { table: table.clone(), advice }))

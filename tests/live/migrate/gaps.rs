@@ -67,6 +67,11 @@ async fn a_call_is_asked_about_what_it_would_destroy() -> Result<(), Error> {
     deploy.session(&["CALL step()"]).await;
     deploy.exit(0).expect_code(0);
     assert_eq!(value(&sandbox, COLUMNS).await?, "id,p,code,w");
+    sandbox.nodes()[0].execute_in("gap_call", "CREATE PROCEDURE tidy() ALTER TABLE t DROP w").await?;
+    let deploy = Deploy::start(&sandbox, "gap_call", &["--accept", "data-loss"]);
+    let mut tool = deploy.session(&["ALTER TABLE t ADD x INT", "UPDATE t SET x = w"]).await;
+    assert_eq!(error_code(tool.query_drop("CALL tidy()").await), Some(NEEDS_ANSWER));
+    assert_says(&deploy.exit(1), &["copied-meanwhile@", "removes what the tool has read"]);
     Ok(())
 }
 
