@@ -107,6 +107,11 @@ impl Target {
         self.mentions.contains(&column.to_lowercase())
     }
 
+    /// The same, as if the UPDATE read no other column.
+    pub(crate) fn without_sources(&self) -> Self {
+        Self { mentions: BTreeSet::new(), ..self.clone() }
+    }
+
     /// Whether both may write the same column.
     pub(crate) fn overlaps(&self, other: &Self) -> bool {
         if self.tables.is_empty() || other.tables.is_empty() {

@@ -654,7 +654,9 @@ impl<'a> Migration<'a> {
             let mut written = endpoint.run_once().confirmed();
             written.append(&mut self.written);
             let plans = Vec::from_iter(self.earlier.iter().chain(&command.plans));
-            summary.rows_left = Box::pin(rows_left::take(self.connector, endpoint, &written, &plans)).await;
+            let is_fill =
+                |it: &Target| plans.last().is_some_and(|plan| self.sources.is_of_new_columns(it, plan.dialect()));
+            summary.rows_left = Box::pin(rows_left::take(self.connector, endpoint, &written, &plans, is_fill)).await;
         }
         if summary.goes_on {
             self.earlier.extend(command.plans.iter().cloned());

@@ -3,9 +3,9 @@
 //! A failed start ends with a checksum of what its row changes have written. The second start computes it again when such a
 //! statement arrives. A service can wait for hours before that, and most starts need no checksum at all.
 //!
-//! For an UPDATE the checksum covers the key, the assigned columns and those that it reads. It leaves out the rows that have only NULL in
-//! the assigned ones, or that lie above
-//! the last integer key. So it survives the repair of another column, and the usual INSERTs of the application.
+//! For an UPDATE the checksum covers the key, the assigned columns and, unless these are new, those that it reads. It leaves out the
+//! rows that have only NULL in the assigned ones, or that lie above the last integer key. So it survives the repair of another
+//! column, and the usual INSERTs of the application.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -34,6 +34,7 @@ pub(super) async fn take(
     endpoint: &Endpoint,
     written: &[(String, Target)],
     plans: &[&Plan],
+    is_fill: impl Fn(&Target) -> bool,
 ) -> Vec<RowsLeft> {
     let is_bookkeeping =
         |target: &Target| !target.tables().is_empty() && target.tables().iter().all(|it| is_framework_table(&it.table));
@@ -50,7 +51,9 @@ pub(super) async fn take(
     let taken = on_another_node(connector, endpoint, async |session| {
         let (deadline, mut taken) = (Instant::now() + TAKEN_WITHIN, Vec::new());
         for left in wanted.into_iter().take_while(|_| Instant::now() < deadline) {
-            match checksums_of(session, &left.target, plans, deadline).await {
+            // A write to the source of a fill counts as one after it, and is replayed before that source goes.
+            let covered = if is_fill(&left.target) { left.target.without_sources() } else { left.target.clone() };
+            match checksums_of(session, &covered, plans, deadline).await {
                 Ok(tables) => taken.extend(tables.map(|tables| RowsLeft { tables, ..left })),
                 Err(error) => tracing::info!("The rows of {} have no checksum. {error}", left.target),
             }

@@ -47,7 +47,7 @@ pub fn tests() -> Vec<Test> {
         test!(Full, a_fence_is_dropped_on_the_nodes_that_answer),
         test!(Quick, refusals_are_errors_that_a_server_could_give),
         test!(Quick, a_command_that_was_killed_goes_on),
-        test!(Long, a_tool_that_has_lost_its_node_is_started_again),
+        test!(Full, a_tool_that_has_lost_its_node_is_started_again),
         test!(Quick, what_somebody_has_cleaned_up_runs_again),
         test!(Long, two_at_once_wait_for_each_other),
         test!(Long, killed_again_and_again_a_history_ends_once),

@@ -27,7 +27,8 @@ use ledger::{Evidence, Step};
 use probe::Probe;
 
 use crate::cluster::{ClusterError, Connector};
-use crate::ddl::ast::{Body, Kind, ObjectName};
+use crate::ddl::ast::{Body, ColumnDef, Kind, ObjectName};
+use crate::endpoint::run_once::Target;
 use crate::endpoint::{Committed, Reply, Write};
 use crate::engine::apply::context::fingerprints::{Fill, Fingerprints};
 use crate::engine::apply::watch::checksums;
@@ -387,6 +388,16 @@ impl<'a> Sources<'a> {
                 }
             }
         }
+    }
+
+    /// Whether an UPDATE sets only columns that its table did not have when the tool first named it.
+    pub(super) fn is_of_new_columns(&self, target: &Target, dialect: Dialect) -> bool {
+        let [table] = target.tables() else { return false };
+        let first = self.ledger.definitions.iter().find(|it| lower(&it.table) == *table);
+        let tree = first.and_then(|first| Some(crate::ddl::parse(first.sql.as_ref()?, Dialect::new(dialect.version))));
+        let Some(Body::CreateTable(create)) = tree.map(|tree| tree.body) else { return false };
+        let is_set = |column: &ColumnDef| target.columns().contains(&column.name.value.to_lowercase());
+        !target.columns().is_empty() && !create.columns.iter().any(is_set)
     }
 
     /// Whether the columns of a fill are known to hold no value of a client.
