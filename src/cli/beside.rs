@@ -7,8 +7,18 @@ use crate::config::{read_file, read_settings, with_line_feeds};
 use crate::ddl::ast::Kind;
 use crate::failure::Failure;
 use crate::lint::TableStats;
-use crate::migration::{Reading, paths_it_would_undo};
+use crate::migration::{FileId, Reading, Text, paths_it_would_undo, with_hexadecimal_literals};
 use crate::sql::{self, Dialect};
+
+/// Reads a file that its record knows by that name.
+pub(super) fn read_migration(path: &Path, name: &str) -> Result<Text, Failure> {
+    let bytes = read_file(path).map_err(|error| unreadable(path, &error.to_string()))?;
+    Ok(Text {
+        id: Some(FileId::new(name, &bytes)),
+        reading: reading_from_neighbours(path)?,
+        ..Text::new(path.display().to_string(), with_hexadecimal_literals(bytes))
+    })
+}
 
 /// What the neighbours of a migration say of it.
 ///

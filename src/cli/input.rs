@@ -3,15 +3,16 @@
 use std::cmp::Ordering;
 use std::path::{Path, PathBuf};
 
-use super::{beside, folder};
+use super::beside::read_migration;
+use super::folder;
 use crate::config::{self, read_all};
 use crate::failure::Failure;
-use crate::migration::{FileId, Rank, Text, in_order, journal_name};
+use crate::migration::{Rank, Selection, Text, in_order, journal_name, with_hexadecimal_literals};
 
 /// Where the statements come from.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub(super) struct InputArgs {
-    /// Files with SQL statements; `-` reads standard input. Of a folder, the files that have not run in the database.
+    /// Files with SQL statements; `-` reads standard input. Of one or more folders, the files that have not run in the database.
     #[arg(value_name = "FILE")]
     pub(super) files: Vec<PathBuf>,
     /// A statement, to run after the files; may be repeated.
@@ -20,7 +21,7 @@ pub(super) struct InputArgs {
 }
 
 impl InputArgs {
-    /// The folder, where one is named.
+    /// The first folder, where one is named.
     pub(super) fn folder(&self) -> Option<&Path> {
         self.files.iter().find(|path| path.is_dir()).map(PathBuf::as_path)
     }
@@ -37,18 +38,17 @@ impl InputArgs {
 
     /// Reads everything. Files whose names define an order are sorted in that order, as `lint` has them; a shell puts
     /// `V10__x.sql` before `V9__x.sql`.
-    pub(super) fn read(&self) -> Result<Vec<Text>, Failure> {
+    pub(super) fn read(&self, selection: &Selection) -> Result<Vec<Text>, Failure> {
         if self.is_empty() {
             return Err(Failure::usage(
                 "Name a file with statements, `-` for standard input, or give them with -e SQL.",
             ));
         }
-        if let Some(folder) = self.folder() {
-            if self.files.len() + self.execute.len() > 1 {
-                return Err(Failure::usage("A folder is applied by itself, without other files. Nothing was changed."));
+        if self.folder().is_some() {
+            if !self.execute.is_empty() || !self.files.iter().all(|path| path.is_dir()) {
+                return Err(Failure::usage("A folder is applied without other files. Nothing was changed."));
             }
-            let read = |name: &String| read_migration(&folder.join(name), journal_name(name, true));
-            return folder::migrations(folder)?.iter().map(read).collect();
+            return folder::migrations(&self.files, selection);
         }
         let mut inputs = Vec::new();
         let names: Vec<String> = self.files.iter().map(|path| path.display().to_string()).collect();
@@ -56,7 +56,7 @@ impl InputArgs {
         for at in in_order(&slashed.iter().map(String::as_str).collect::<Vec<_>>()) {
             inputs.push(match names[at].as_str() {
                 "-" => inline_sql_text("-", read_stdin()?),
-                _ => read_migration(&self.files[at], journal_name(&slashed[at], false))?,
+                _ => read_migration(&self.files[at], journal_name(&from_working_folder(&self.files[at])))?,
             });
         }
         for sql in &self.execute {
@@ -64,6 +64,13 @@ impl InputArgs {
         }
         Ok(inputs)
     }
+}
+
+/// A path as it is the same in each checkout. One that leads out of the working folder is absolute.
+fn from_working_folder(path: &Path) -> String {
+    let absolute = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
+    let relative = std::env::current_dir().ok().and_then(|here| absolute.strip_prefix(here).ok());
+    relative.unwrap_or(&absolute).to_string_lossy().into_owned()
 }
 
 /// `U4__x.sql` for `V4__x.sql`, and `x.down.sql` for `x.up.sql`.
@@ -80,19 +87,9 @@ fn down_file(up: &Path) -> Option<PathBuf> {
     })
 }
 
-/// Reads a file that the journal knows by that name.
-fn read_migration(path: &Path, name: &str) -> Result<Text, Failure> {
-    let bytes = read_file(path)?;
-    Ok(Text {
-        id: Some(FileId::new(name, &bytes)),
-        reading: beside::reading_from_neighbours(path)?,
-        ..Text::new(path.display().to_string(), bytes)
-    })
-}
-
 /// SQL that a person gives without a file.
 fn inline_sql_text(name: &str, bytes: Vec<u8>) -> Text {
-    let mut text = Text::new(name, bytes);
+    let mut text = Text::new(name, with_hexadecimal_literals(bytes));
     text.reading.is_script = true;
     text
 }

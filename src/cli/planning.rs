@@ -15,7 +15,7 @@ use crate::config::{Offline, Settings, parse_duration};
 use crate::engine::migrate::choose_node;
 use crate::engine::planner::{Baseline, Once, Request};
 use crate::failure::Failure;
-use crate::migration::{CHANGESET_MARK, Direction, Framework, Text};
+use crate::migration::{CHANGESET_MARK, Direction, Framework, Rank, Text};
 use crate::plan::{Override, Policy};
 
 /// The statements and what is wished of them.
@@ -36,6 +36,9 @@ pub(super) struct RequestArgs {
     /// Record the files of the folder up to this one as applied, without running them.
     #[arg(long, value_name = "FILE")]
     baseline: Option<PathBuf>,
+    /// Take the baseline back from this file on, so that these files no longer count as applied. Nothing runs.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["baseline", "take_over", "to"])]
+    undo_baseline: Option<PathBuf>,
     /// Record those files of the folder as applied that the version table of Flyway, Liquibase or another tool lists.
     #[arg(long, conflicts_with = "baseline")]
     take_over: bool,
@@ -188,8 +191,8 @@ impl RequestArgs {
 
     fn once_mode(&self, texts: &[Text]) -> Result<Once, Failure> {
         let wrong = |text: &str| Err(Failure::usage(format!("{text} Nothing was changed.")));
-        match (self.input.folder(), &self.baseline) {
-            (None, Some(_)) => wrong("`--baseline` needs a folder."),
+        match (self.input.folder(), self.baseline.as_ref().or(self.undo_baseline.as_ref())) {
+            (None, Some(_)) => wrong("A baseline needs a folder."),
             (None, None) if self.take_over => wrong("`--take-over` needs a folder."),
             (None, None) if self.once && texts.iter().any(|text| text.id.is_none()) => {
                 wrong("`--once` needs files: standard input has no name to be recorded.")
@@ -202,15 +205,19 @@ impl RequestArgs {
             (Some(_), None) => Ok(Once::Folder { baseline: Baseline::None }),
             (Some(folder), Some(file)) => {
                 let real = |path: &Path| path.canonicalize().ok();
-                let wanted = real(&folder.join(file)).or_else(|| real(file));
+                let wanted = self.input.files.iter().find_map(|folder| real(&folder.join(file))).or_else(|| real(file));
                 let path = |text: &Text| real(Path::new(text.name.split(CHANGESET_MARK).next().unwrap_or_default()));
                 // Prisma and Diesel name a migration by its folder.
                 let own_folder =
                     |text: &Text| Some(path(text)?.parent()?.to_owned()).filter(|it| Some(it) != real(folder).as_ref());
                 let is_wanted = |text: &Text| wanted.is_some() && (path(text) == wanted || own_folder(text) == wanted);
-                match texts.iter().rposition(is_wanted) {
+                let baseline = match self.undo_baseline {
+                    Some(_) => texts.iter().position(is_wanted).map(Baseline::Undo),
+                    None => texts.iter().rposition(is_wanted).map(Baseline::UpTo),
+                };
+                match baseline {
                     None => wrong(&format!("`{}` is no migration of `{}`.", file.display(), folder.display())),
-                    Some(last) => Ok(Once::Folder { baseline: Baseline::UpTo(last) }),
+                    Some(baseline) => Ok(Once::Folder { baseline }),
                 }
             }
         }
@@ -222,20 +229,16 @@ impl RequestArgs {
     }
 
     pub(super) fn texts(&self) -> Result<Vec<Text>, Failure> {
-        let mut texts = if self.down { self.input.with_down_files().read()? } else { self.input.read()? };
+        let config = Offline::load(self.config.as_deref().filter(|path| !path.as_os_str().is_empty()))?;
+        let input = if self.down { &self.input.with_down_files() } else { &self.input };
+        let mut texts = input.read(&config.selection)?;
         if self.down && (texts.len() > 1 || self.input.folder().is_some()) {
             return Err(Failure::usage(
                 "`--down` takes one file. Undo changes one by one, the last one first. Nothing was changed.",
             ));
         }
         let placeholders = self.placeholders.iter().cloned().collect();
-        texts = apply_framework(
-            texts,
-            self.input.folder().is_some(),
-            self.framework,
-            self.config.as_deref(),
-            &placeholders,
-        )?;
+        texts = apply_framework(texts, self.input.folder().is_some(), self.framework, &config, &placeholders);
         // Flyway does not record such a script, so that it can run once it is switched on.
         if self.once || self.input.folder().is_some() {
             for text in texts.extract_if(.., |text| text.is_switched_off()) {
@@ -251,20 +254,21 @@ pub(super) fn apply_framework(
     mut texts: Vec<Text>,
     is_folder: bool,
     framework: Option<Framework>,
-    config: Option<&Path>,
+    config: &Offline,
     placeholders: &BTreeMap<String, String>,
-) -> Result<Vec<Text>, Failure> {
-    let configured = Offline::load(config.filter(|path| !path.as_os_str().is_empty()))?.framework;
+) -> Vec<Text> {
     for text in &mut texts {
         // The configuration speaks of the project's files, not of a statement that is typed or piped.
-        text.reading.framework = framework.or(configured.filter(|_| text.id.is_some()));
+        text.reading.framework = framework.or(config.framework.filter(|_| text.id.is_some()));
         text.reading.values.clone_from(placeholders);
         text.add_placeholders_to_checksum();
     }
-    if is_folder && texts.iter().all(Text::is_ordered_by_name) {
-        texts.sort_by(|one, other| one.name.cmp(&other.name));
+    let has_version = |text: &&Text| text.id.as_ref().is_some_and(|id| Rank::of(&id.name).has_version());
+    let versioned = texts.iter().take_while(has_version).count();
+    if is_folder && texts[..versioned].iter().all(Text::is_ordered_by_name) {
+        texts[..versioned].sort_by_key(|text| text.id.clone().map(|id| id.name));
     }
-    Ok(texts)
+    texts
 }
 
 pub(super) fn parse_name_value(text: &str) -> Result<(String, String), String> {

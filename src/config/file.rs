@@ -39,6 +39,10 @@ pub(super) struct File {
 #[serde(deny_unknown_fields)]
 pub(super) struct Migrations {
     pub(super) framework: Option<Framework>,
+    #[serde(default)]
+    pub(super) include: Vec<String>,
+    #[serde(default)]
+    pub(super) exclude: Vec<String>,
 }
 
 #[derive(Debug, Default, Deserialize)]

@@ -42,11 +42,22 @@ pub(crate) fn login_in(path: &Path) -> Result<(Option<String>, Option<SecretStri
 /// Reads an option file with everything that it includes.
 pub(super) fn read(path: &Path, environment: &Environment) -> Result<ClientOptions, ConfigError> {
     let mut values = HashMap::new();
-    read_into(&mut values, path, 0)?;
+    read_into(&mut values, path, &GROUPS, 0)?;
+    if !values.contains_key("user") && !values.contains_key("password") {
+        // The groups of the interactive client often hold the only login. Their other options are for that client.
+        let mut of_client = HashMap::new();
+        read_into(&mut of_client, path, &["mysql", "mariadb-client"], 0)?;
+        values.extend(of_client.into_iter().filter(|(name, _)| name == "user" || name == "password"));
+    }
     interpret(values, path, environment)
 }
 
-fn read_into(values: &mut HashMap<String, Option<String>>, path: &Path, depth: usize) -> Result<(), ConfigError> {
+fn read_into(
+    values: &mut HashMap<String, Option<String>>,
+    path: &Path,
+    groups: &[&str],
+    depth: usize,
+) -> Result<(), ConfigError> {
     if depth > MAX_DEPTH {
         return Err(ConfigError::in_file(path, "includes nest too deeply; does a file include itself?"));
     }
@@ -70,7 +81,7 @@ fn read_into(values: &mut HashMap<String, Option<String>>, path: &Path, depth: u
             let target = resolve_include(path, argument.trim());
             match word {
                 "!include" if !target.exists() => {}
-                "!include" => read_into(values, &target, depth + 1)?,
+                "!include" => read_into(values, &target, groups, depth + 1)?,
                 "?includedir" if fs::read_dir(&target).is_err() => {}
                 "!includedir" | "?includedir" => {
                     let entries = fs::read_dir(&target)
@@ -81,14 +92,14 @@ fn read_into(values: &mut HashMap<String, Option<String>>, path: &Path, depth: u
                     // `?includedir` skips the files that this user may not read.
                     files.retain(|file| word == "!includedir" || fs::File::open(file).is_ok());
                     for file in files {
-                        read_into(values, &file, depth + 1)?;
+                        read_into(values, &file, groups, depth + 1)?;
                     }
                 }
                 _ => return Err(at(format!("`{word}` is neither !include nor !includedir"))),
             }
         } else if let Some(group) = bare.strip_prefix('[') {
             let (name, _) = group.split_once(']').ok_or_else(|| at("the closing ] is missing".to_owned()))?;
-            wanted = GROUPS.iter().any(|group| group.eq_ignore_ascii_case(name.trim_matches(is_blank)));
+            wanted = groups.iter().any(|group| group.eq_ignore_ascii_case(name.trim_matches(is_blank)));
         } else if wanted && !bare.is_empty() && !bare.starts_with(['#', ';']) {
             let bare = without_comment(bare);
             if let Some((name, why)) =

@@ -1,16 +1,50 @@
 //! Which files of a folder are its migrations, and in which order they run.
 
-use super::names::paths_it_would_undo;
+use std::collections::{BTreeMap, HashSet};
+
+use globset::{Glob, GlobSet};
+
+use super::names::{self, has_down_word, paths_it_would_undo};
 use super::order::{Rank, depth, histories, in_folder, is_versioned, names_its_version};
 use super::other_languages::program;
+use super::system::{mentions_other_system, other_system_in_path};
+
+/// `[migrations] include` and `exclude`: patterns for the paths within a folder.
+#[derive(Debug, Default)]
+pub(crate) struct Selection {
+    include: GlobSet,
+    exclude: GlobSet,
+}
+
+impl Selection {
+    pub(crate) fn new(include: &[String], exclude: &[String]) -> Result<Self, globset::Error> {
+        let set =
+            |patterns: &[String]| GlobSet::new(patterns.iter().map(|it| Glob::new(it)).collect::<Result<Vec<_>, _>>()?);
+        Ok(Self { include: set(include)?, exclude: set(exclude)? })
+    }
+
+    pub(crate) fn excludes(&self, name: &str) -> bool {
+        self.exclude.is_match(name) || self.exclude.is_match(unpacked(name))
+    }
+}
+
+/// Why a file has no certain place in its folder. It runs only if the configuration includes it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Doubt {
+    /// What follows the file's name in a sentence.
+    pub(crate) why: String,
+    /// What the refusal proposes. It decides nothing.
+    pub(crate) seems_to_belong: bool,
+}
 
 /// A folder of migrations. Files are given by their paths within it.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Folder<'a> {
-    /// The up migrations, in order.
+    /// The files that may run, in order. Those without a version come last.
     pub(crate) files: Vec<&'a str>,
-    /// SQL files that are no part of that order: dumps, seeds, callbacks.
-    pub(crate) left_out: Vec<&'a str>,
+    pub(crate) doubts: BTreeMap<&'a str, Doubt>,
+    /// The SQL files that never run, by the reason.
+    pub(crate) left_out: [(&'static str, Vec<&'a str>); 3],
 }
 
 impl<'a> Folder<'a> {
@@ -18,7 +52,11 @@ impl<'a> Folder<'a> {
     ///
     /// # Errors
     /// Why they have no one order, with the files concerned.
-    pub(crate) fn of(names: &[&'a str]) -> Result<Self, String> {
+    pub(crate) fn of(names: &[&'a str], selection: &Selection) -> Result<Self, String> {
+        let (mut excluded, mut names): (Vec<&str>, Vec<&str>) = names.iter().partition(|name| selection.excludes(name));
+        excluded.retain(|name| is_sql(name));
+        excluded.sort_unstable();
+        names.sort_unstable();
         let (sql, others): (Vec<&str>, Vec<&str>) = names.iter().partition(|name| is_sql(name));
         // Tools keep notes in JSON and YAML beside the migrations.
         let is_code = |name: &&&str| {
@@ -30,20 +68,64 @@ impl<'a> Folder<'a> {
                 "`{name}` is a migration that only its framework can run. Use `schema migrate -- COMMAND`."
             ));
         }
-        let undoes = |name: &str| paths_it_would_undo(name).iter().any(|up| names.contains(&up.as_str()));
-        let mut up: Vec<&str> =
-            sql.into_iter().filter(|name| !Rank::of(unpacked(name)).is_down && !undoes(name)).collect();
-        up.sort_unstable();
-        let files = apply_flyway_rules(main_versioned_series(&up)?, &up);
-        for pair in files.windows(2).filter(|pair| pair.iter().all(|name| !Rank::of(unpacked(name)).is_baseline)) {
-            if Rank::of(unpacked(pair[0])).collides(&Rank::of(unpacked(pair[1]))) {
-                return Err(format!("`{}` and `{}` have the same version. Rename the newer one.", pair[0], pair[1]));
-            }
+        let undoes = |name: &str| paths_it_would_undo(name).iter().any(|up| sql.binary_search(&up.as_str()).is_ok());
+        let (down, up): (Vec<&str>, Vec<&str>) =
+            sql.iter().partition(|name| Rank::of(unpacked(name)).is_down || undoes(name));
+        let mut files = apply_flyway_rules(main_versioned_series(&up)?, &up);
+        let mut doubts = doubts_of_versioned(&files);
+        let ordered: HashSet<&str> = files.iter().copied().collect();
+        let has_framework = files.iter().any(|name| names::read(name).framework.is_some());
+        let first_pattern = |name: &str| selection.include.matches(unpacked(name)).first().copied();
+        let (ignored, mut rest): (Vec<&str>, Vec<&str>) = up
+            .iter()
+            .filter(|name| !ordered.contains(**name))
+            .partition(|name| has_framework && first_pattern(name).is_none() && !may_framework_run(name));
+        rest.sort_by_key(|name| first_pattern(name));
+        for name in rest {
+            let why = "has no place among the versions".to_owned();
+            doubts.insert(name, Doubt { why, seems_to_belong: ordered.is_empty() });
+            files.push(name);
         }
-        let ordered: std::collections::HashSet<&str> = files.iter().copied().collect();
-        up.retain(|name| !ordered.contains(name));
-        Ok(Self { files, left_out: up })
+        doubts.retain(|name, _| first_pattern(name).is_none());
+        let left_out = [
+            ("as down migrations", down),
+            ("because their framework does not run them", ignored),
+            ("by `exclude`", excluded),
+        ];
+        Ok(Self { files, doubts, left_out })
     }
+}
+
+/// The files that share their version, and those whose names speak against them.
+fn doubts_of_versioned<'a>(files: &[&'a str]) -> BTreeMap<&'a str, Doubt> {
+    let mut doubts = BTreeMap::new();
+    let mut doubt = |name: &'a str, why: String| {
+        doubts.insert(name, Doubt { why, seems_to_belong: !mentions_other_system(name) && !has_down_word(name) });
+    };
+    let ranks = Vec::from_iter(files.iter().map(|name| (*name, Rank::of(unpacked(name)))));
+    for pair in ranks.windows(2).filter(|pair| pair.iter().all(|(_, rank)| !rank.is_baseline)) {
+        if pair[0].1.compare(&pair[1].1).is_some_and(std::cmp::Ordering::is_eq) {
+            doubt(pair[0].0, format!("has the same version as `{}`", pair[1].0));
+            doubt(pair[1].0, format!("has the same version as `{}`", pair[0].0));
+        }
+    }
+    for (name, rank) in ranks.iter().filter(|(name, _)| names::read(name).framework.is_none()) {
+        match other_system_in_path(name) {
+            Some(system) => doubt(name, format!("may be for {system}")),
+            None if !rank.has_own_version() && has_down_word(name) => doubt(name, "may be a down migration".to_owned()),
+            None => {}
+        }
+    }
+    doubts
+}
+
+/// Whether a file outside the main series is named as a framework's migration, or as one of Flyway's callbacks.
+fn may_framework_run(name: &str) -> bool {
+    let own_name = name.rsplit('/').next().unwrap_or(name);
+    let is_callback =
+        |moment| own_name.strip_prefix(moment).is_some_and(|event: &str| event.starts_with(char::is_uppercase));
+    let is_migration = names::read(name).framework.is_some() && !own_name.starts_with(['v', 'B']);
+    is_migration || ["before", "after"].into_iter().any(is_callback)
 }
 
 /// Applies Flyway's own rules to a history of its files. `all` has the baselines, which the history may lack.
@@ -91,13 +173,11 @@ fn main_versioned_series<'a>(names: &[&'a str]) -> Result<Vec<&'a str>, String> 
     }
     match found.as_slice() {
         [] if names.is_empty() => Err("There is no SQL file in it.".to_owned()),
-        [] => Err(format!(
-            "The names of its files, such as `{}`, give no order. Begin each with a number, or name the files one by one.",
-            names[0]
-        )),
+        [] => Ok(Vec::new()),
         [files] => Ok(files.iter().map(|file| names[*file]).collect()),
         [one, other, ..] => Err(format!(
-            "`{}` and `{}` count their versions separately. Name the folder of one of them.",
+            "`{}` and `{}` lie in separate folders with versions. Name the folder that is meant, or each one that belongs \
+             to this history.",
             names[one[0]], names[other[0]]
         )),
     }
@@ -111,32 +191,29 @@ fn unpacked(name: &str) -> &str {
     name.strip_suffix(".gz").unwrap_or(name)
 }
 
-/// What the journal calls a file. `is_in_folder`: `path` is its path within a folder of migrations. Of a file that is named by itself
-/// the folder counts only where that holds the version: `20260101_orders/up.sql`.
-pub(crate) fn journal_name(path: &str, is_in_folder: bool) -> &str {
-    let path = unpacked(path);
-    let last = |parts: usize| path.rmatch_indices('/').nth(parts - 1).map_or(path, |(at, _)| &path[at + 1..]);
-    match is_in_folder {
-        true => path,
-        false if !is_versioned(last(1)) && is_versioned(last(2)) => last(2),
-        false => last(1),
-    }
+/// What a record calls a file: its path within its folder of migrations, or else from the working folder.
+pub(crate) fn journal_name(path: &str) -> &str {
+    unpacked(path)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    /// The files in order, with `?` for a doubt, and those that their framework does not run.
     fn ordered(names: &str) -> Result<String, String> {
-        let folder = Folder::of(&names.split_whitespace().collect::<Vec<_>>())?;
-        Ok(format!("{} | {}", folder.files.join(" "), folder.left_out.join(" ")).trim().to_owned())
+        let selection = Selection::new(&["seed/z.sql".into(), "seed/*".into()], &["*_h2.sql".into()]).unwrap();
+        let folder = Folder::of(&names.split_whitespace().collect::<Vec<_>>(), &selection)?;
+        let marked = |name: &&str| format!("{name}{}", if folder.doubts.contains_key(name) { "?" } else { "" });
+        let files = Vec::from_iter(folder.files.iter().map(marked));
+        Ok(format!("{} | {}", files.join(" "), folder.left_out[1].1.join(" ")).trim().to_owned())
     }
 
     #[test]
     fn files_run_in_the_order_of_their_framework() {
         for (names, expected) in [
             ("V10__c.sql R__v.sql V2__b.SQL U2__b.sql README.md", "V2__b.SQL V10__c.sql R__v.sql |"),
-            ("b/V1__a.sql a/V2__b.sql.gz afterMigrate.sql", "b/V1__a.sql a/V2__b.sql.gz | afterMigrate.sql"),
+            ("b/V1__a.sql a/V2__b.sql.gz afterMigrate.sql", "b/V1__a.sql a/V2__b.sql.gz afterMigrate.sql? |"),
             ("B2__all.sql V1__a.sql V3__b.sql", "V1__a.sql B2__all.sql V3__b.sql |"),
             ("V1__a.sql V3_x.sql v4__y.sql V5.sql", "V1__a.sql V5.sql | V3_x.sql v4__y.sql"),
             (
@@ -145,8 +222,17 @@ mod tests {
             ),
             ("2_b.up.sql 1_a.down.sql 1_a.up.sql schema-2.sql", "1_a.up.sql 2_b.up.sql | schema-2.sql"),
             ("20_b/up.sql 20_b/down.sql 3_a/up.sql", "3_a/up.sql 20_b/up.sql |"),
-            ("1.1/b.sql 1.1/a.sql 1.0/z.sql", "1.0/z.sql 1.1/a.sql 1.1/b.sql |"),
-            ("0007_a.sql old/0001_a.sql meta/0007_snapshot.json embed.go", "0007_a.sql | old/0001_a.sql"),
+            ("1.1/b.sql 1.1/a.sql 1.0/z.sql", "1.0/z.sql 1.1/a.sql? 1.1/b.sql? |"),
+            ("1.1/2_b.sql 1.1/1_a.sql", "1.1/1_a.sql 1.1/2_b.sql |"),
+            ("1/a.sql 1/a_h2.sql 2/rollback_a.sql 3/a_sqlite.sql", "1/a.sql 2/rollback_a.sql? 3/a_sqlite.sql? |"),
+            ("1_a.sql seed/a.sql seed/z.sql all.sql", "1_a.sql all.sql? seed/z.sql seed/a.sql |"),
+            ("V1__a.sql V1.0__b.sql", "V1.0__b.sql? V1__a.sql? |"),
+            ("01_a.sql 1_b.sql", "01_a.sql? 1_b.sql? |"),
+            ("tables.sql views.sql", "tables.sql? views.sql? |"),
+            ("2026-03-02--16-40.sql 2026-03-02--9-15.sql", "2026-03-02--9-15.sql 2026-03-02--16-40.sql |"),
+            ("2026-03-02T09-15_b.sql 2026-03-02T10-00_a.sql", "2026-03-02T09-15_b.sql 2026-03-02T10-00_a.sql |"),
+            ("20260302T0915Z_b.sql 20260302T1000Z_a.sql", "20260302T0915Z_b.sql 20260302T1000Z_a.sql |"),
+            ("0007_a.sql old/0001_a.sql meta/0007_snapshot.json embed.go", "0007_a.sql old/0001_a.sql? |"),
             ("1_a_up.sql 1_a_down.sql 2_thumbs_down.sql", "1_a_up.sql 2_thumbs_down.sql |"),
             ("1.1.sql 1.0.sql 1.0-rc2.sql 1.0-rc1.sql", "1.0-rc1.sql 1.0-rc2.sql 1.0.sql 1.1.sql |"),
             ("up-1.10.sql up-1.9.sql", "up-1.9.sql up-1.10.sql |"),
@@ -158,26 +244,12 @@ mod tests {
     #[test]
     fn a_folder_without_one_order_is_refused() {
         for (names, expected) in [
-            ("V1__a.sql V1.0__b.sql", "`V1.0__b.sql` and `V1__a.sql` have the same version"),
-            ("01_a.sql 1_b.sql", "`01_a.sql` and `1_b.sql` have the same version"),
-            ("mysql/1_a.sql sqlite/1_a.sql", "`mysql/1_a.sql` and `sqlite/1_a.sql` count"),
+            ("mysql/1_a.sql sqlite/1_a.sql", "`mysql/1_a.sql` and `sqlite/1_a.sql` lie"),
             ("1_a.sql 2_b.go", "`2_b.go` is a migration"),
             ("V1__a.sql V2__b.java", "`V2__b.java` is a migration"),
-            ("tables.sql views.sql", "give no order"),
             ("notes.txt", "no SQL file"),
         ] {
             assert!(ordered(names).as_ref().is_err_and(|why| why.contains(expected)), "{names}: {:?}", ordered(names));
-        }
-    }
-
-    #[test]
-    fn a_named_file_has_the_name_that_it_has_in_its_folder() {
-        for (path, name) in [
-            ("/builds/17/V2__bonus.sql", "V2__bonus.sql"),
-            ("db/20260101_orders/up.sql", "20260101_orders/up.sql"),
-            ("db/fix.sql.gz", "fix.sql"),
-        ] {
-            assert_eq!(journal_name(path, false), name);
         }
     }
 }

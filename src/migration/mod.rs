@@ -14,6 +14,7 @@
 //! A checksum ignores line ends. Prisma's files are known as `1_name/migration.sql`, and Drizzle's by a breakpoint. One word of
 //! another database system in a text is a mistake; two, without any of MariaDB's, mean that the file is for that system.
 
+mod binary_literals;
 mod changesets;
 mod folder;
 mod for_tests;
@@ -34,8 +35,9 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+pub(crate) use self::binary_literals::with_hexadecimal_literals;
 pub(crate) use self::changesets::CHANGESET_MARK;
-pub(crate) use self::folder::{Folder, journal_name};
+pub(crate) use self::folder::{Doubt, Folder, Selection, journal_name};
 pub(crate) use self::for_tests::for_tests;
 use self::framework::layout::{self, Layout, Section};
 use self::framework::lines::{self, Line};

@@ -61,6 +61,11 @@ pub(super) fn read(path: &str) -> PathFacts {
     PathFacts { is_sent_whole: framework == Some(Framework::GolangMigrate), direction, repeats, is_flyway, framework }
 }
 
+/// Whether a word such as `rollback` stands anywhere in a path.
+pub(super) fn has_down_word(path: &str) -> bool {
+    path.to_ascii_lowercase().split(|char: char| !char.is_alphabetic()).any(|word| DOWN_WORDS.contains(&word))
+}
+
 /// The paths of the files that `x_down.sql` or `x-rollback.sql` would undo. Only where one of them exists is it a way back.
 pub(crate) fn paths_it_would_undo(path: &str) -> Vec<String> {
     let stem = stem(path);

@@ -174,6 +174,30 @@ impl Rank {
         Self { history, versions, stage: pre_release_stage(name), repeats: again, is_baseline: baseline, is_down: back }
     }
 
+    /// `name` is that of a record. Of a file that was named by itself, a folder counts only where it holds the version:
+    /// `20260101_orders/up.sql`.
+    pub(crate) fn of_named(name: &str, is_in_folder: bool) -> Self {
+        let path = name.split_once(super::CHANGESET_MARK).map_or(name, |(file, _)| file);
+        let last = |parts: usize| path.rmatch_indices('/').nth(parts - 1).map_or(path, |(at, _)| &path[at + 1..]);
+        Self::of(match is_in_folder {
+            true => path,
+            false if !is_versioned(last(1)) && is_versioned(last(2)) => last(2),
+            false => last(1),
+        })
+    }
+
+    /// Whether two paths of files that were named by themselves have a version, and the same one in each folder that is one.
+    pub(crate) fn is_one_migration(one: &str, other: &str) -> bool {
+        let versions =
+            |path: &str| Vec::from_iter(path.to_lowercase().split('/').rev().skip(1).filter_map(folder_version));
+        Self::of_named(one, false).has_version() && versions(one) == versions(other)
+    }
+
+    /// Whether its name gives it a place among other files.
+    pub(crate) fn has_version(&self) -> bool {
+        self.history.is_some()
+    }
+
     /// How its version compares with that of another file. `None` where they do not count alike.
     pub(crate) fn compare(&self, other: &Self) -> Option<std::cmp::Ordering> {
         let count_alike = self.history.is_some() && self.history == other.history && !self.repeats && !other.repeats;
@@ -194,8 +218,12 @@ impl Rank {
 
     /// Whether both have one version that only one file may have. A folder that is a version may hold several files.
     pub(crate) fn collides(&self, other: &Self) -> bool {
-        self.compare(other).is_some_and(std::cmp::Ordering::is_eq)
-            && self.versions.last().is_some_and(|own| !own.is_empty())
+        self.compare(other).is_some_and(std::cmp::Ordering::is_eq) && self.has_own_version()
+    }
+
+    /// Whether the file's own name has a version, and not only its folder's.
+    pub(crate) fn has_own_version(&self) -> bool {
+        self.versions.last().is_some_and(|own| !own.is_empty())
     }
 }
 
@@ -317,17 +345,24 @@ fn folder_version(name: &str) -> Option<Vec<u128>> {
 fn version(stem: &str) -> Option<(&str, Vec<u128>)> {
     let start = stem.find(|char: char| char.is_ascii_digit())?;
     let (prefix, mut rest) = stem.split_at(start);
-    let mut numbers = Vec::new();
+    let (mut numbers, mut has_time) = (Vec::<u128>::new(), false);
     loop {
         let digits = rest.bytes().take_while(u8::is_ascii_digit).count();
-        let after = rest[digits..].chars().next();
-        if digits == 0 || after.is_some_and(char::is_alphanumeric) {
+        let after = &rest[digits..];
+        // A time may follow a date: `2026-03-02--09-15`, `20260302t0915z`.
+        let ends_date = matches!((numbers.as_slice(), digits), ([], 8) | ([1900..=2999, 1..=12], 2));
+        let time = ["--", "t", " "].iter().find_map(|mark| after.strip_prefix(mark));
+        let time = time.filter(|time| ends_date && time.starts_with(|char: char| char.is_ascii_digit()));
+        let is_in_word =
+            after.strip_prefix('z').filter(|_| has_time).unwrap_or(after).starts_with(char::is_alphanumeric);
+        if digits == 0 || is_in_word && time.is_none() {
             break;
         }
         // Generators add a number to the date and time: 64 bits do not hold that. More than 38 digits are no version, but must
         // not stop anything.
         numbers.push(rest[..digits].parse().unwrap_or(u128::MAX));
-        match rest[digits..].strip_prefix(['.', '-', '_']) {
+        has_time |= time.is_some();
+        match time.or_else(|| after.strip_prefix(['.', '-', '_'])) {
             Some(next) => rest = next,
             None => break,
         }

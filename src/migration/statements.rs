@@ -66,8 +66,9 @@ impl FileSummary {
     }
 }
 
-const NOT_TEXT: &str =
-    "This byte is not UTF-8. Convert the file first, for example: iconv -f WINDOWS-1252 -t UTF-8 OLD > NEW.";
+const NOT_TEXT: &str = "This byte is not UTF-8. If it is part of a binary value, write that in hexadecimal, as `mariadb-dump --hex-blob` does.";
+const OTHER_ENCODING: &str =
+    " If the file is only text, convert it, for example: iconv -f WINDOWS-1252 -t UTF-8 OLD > NEW.";
 const TEMPLATE: &str =
     "This is a template, which chooses its SQL by tags. Let its program write the SQL first, and run that.";
 const UNFINISHED: &str =
@@ -211,7 +212,10 @@ impl Migration<'_> {
             }
             (Content::Trivia(_) | Content::Delimiter, _) => None,
             (_, Some(at)) => {
-                Some(Obstacle::new(*at..at + char::REPLACEMENT_CHARACTER.len_utf8(), Cause::Text, NOT_TEXT))
+                // A conversion would spoil the letters that are UTF-8 already.
+                let has_letters = self.text.chars().any(|it| !it.is_ascii() && it != char::REPLACEMENT_CHARACTER);
+                let why = format!("{NOT_TEXT}{}", if has_letters { "" } else { OTHER_ENCODING });
+                Some(Obstacle::new(*at..at + char::REPLACEMENT_CHARACTER.len_utf8(), Cause::Text, why))
             }
             (Content::Client(ClientCommand { refusal, .. }), _) => {
                 let stray = code[start..end]

@@ -179,6 +179,12 @@ pub(crate) fn other_system_in_path(path: &str) -> Option<&'static str> {
     found.filter(|system| *system != OUR_SYSTEM)
 }
 
+/// Whether any word of a path is the name of another system, whatever it means there.
+pub(super) fn mentions_other_system(path: &str) -> bool {
+    let path = normalize_sql_server_name(path.to_ascii_lowercase());
+    path.split(|char: char| !char.is_alphanumeric()).filter_map(system).any(|system| system != OUR_SYSTEM)
+}
+
 /// `SQL_SERVER` is `sqlserver`. `mysql-server` is not.
 fn normalize_sql_server_name(mut path: String) -> String {
     for name in ["sql_server", "sql-server", "sql server", "ms_sql", "ms-sql"] {

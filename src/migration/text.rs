@@ -28,6 +28,8 @@ pub struct Text {
     pub passed: BTreeSet<usize>,
     /// For a Liquibase changelog: the one changeset that this text stands for.
     pub changeset: Option<Changeset>,
+    /// Why its place in its folder is not certain.
+    pub(crate) doubt: Option<super::Doubt>,
 }
 
 /// A changeset of a Liquibase changelog. It is recorded like a file of its own.
@@ -52,6 +54,7 @@ impl Text {
             runs: BTreeMap::new(),
             passed: BTreeSet::new(),
             changeset: None,
+            doubt: None,
         }
     }
 
@@ -106,6 +109,13 @@ impl Text {
         let filled =
             self.reading.values.iter().fold(text, |text, (name, value)| text.replace(&format!("${{{name}}}"), value));
         *id = FileId::new(id.name.clone(), filled.as_bytes());
+    }
+
+    /// Whether its framework runs it each time. Flyway does so with a repeatable file that names the time of the run.
+    pub(crate) fn runs_always(&self) -> bool {
+        let repeats = self.id.as_ref().is_some_and(|id| super::Rank::of(&id.name).repeats);
+        self.changeset.as_ref().is_some_and(|it| it.runs_always)
+            || repeats && memchr::memmem::find(&self.bytes, b"${flyway:timestamp}").is_some()
     }
 
     /// Whether Flyway's settings for it say that it is not to run.

@@ -33,6 +33,7 @@ pub(super) fn pending(plan: &Plan) -> String {
         Some(_) if plan.files.all.is_empty() => format!("{NOTHING_PENDING}\n"),
         Some(_) => {
             line("Recorded without running in", |file| file.state == FileState::Baseline)
+                + &line("No longer recorded in", |file| file.state == FileState::Undone && file.file.is_none())
                 + &line("Pending in", |file| file.file.is_some())
         }
     }

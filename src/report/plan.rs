@@ -250,10 +250,10 @@ fn verdict(plan: &Plan, findings: &[Finding], style: Style) -> String {
     let all = group_by_written_statement(plan).count();
     let is_refused = |steps: &&[PlannedStatement]| steps.iter().any(|step| step.method() == Method::Refuse);
     let refused = Vec::from_iter(group_by_written_statement(plan).filter(is_refused).map(|steps| &steps[0].source));
+    let failed = || findings.iter().filter(|finding| finding.verdict >= Verdict::Failed);
     let line = match refused.as_slice() {
-        [] if findings.iter().any(|finding| finding.verdict >= Verdict::Failed) => {
-            style.bad("The cluster is not ready. Nothing can run now.")
-        }
+        [] if failed().any(|it| !it.is_question) => style.bad("The cluster is not ready. Nothing can run now."),
+        [] if failed().next().is_some() => style.bad("It can run only with your answer to the failed checks."),
         [] => {
             let steps = plan.statements.len();
             let steps = if steps > all { format!(", sent as {steps}") } else { String::new() };

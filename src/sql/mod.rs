@@ -64,7 +64,7 @@ pub use secret::first_words;
 pub(crate) use secret::values::Values;
 pub(crate) use secret::{
     for_digest, has_literal, has_secret_keyword, is_secret_variable_name, is_withheld, known as secrets,
-    mask_keeping_length, may_hold_secret, names_secret, span_of_strings, without_secrets, without_strings,
+    mask_keeping_length, may_hold_secret, span_of_strings, without_secrets, without_strings,
 };
 pub(crate) use session_setup::{RESET_CHARSET_SQL, SessionSetup};
 pub use source::Source;

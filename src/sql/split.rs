@@ -141,11 +141,13 @@ impl<'a> Pieces<'a> {
 
     /// Where the delimiter begins within this token of `text`, if it does.
     fn delimiter_in(&self, text: &str, token: Token) -> Option<usize> {
-        if matches!(token.kind, TokenKind::String | TokenKind::Quoted | TokenKind::Comment) {
-            return None;
+        let begins = |at: &usize| text.as_bytes()[*at..].starts_with(self.delimiter.as_bytes());
+        match token.kind {
+            // The client looks for a delimiter such as `#` before it looks for a comment.
+            TokenKind::Comment if self.delimiter.starts_with('#') => token.span.range().take(1).find(begins),
+            TokenKind::String | TokenKind::Quoted | TokenKind::Comment => None,
+            _ => token.span.range().find(begins),
         }
-        let delimiter = self.delimiter.as_bytes();
-        token.span.range().find(|at| text.as_bytes()[*at..].starts_with(delimiter))
     }
 
     /// Reads on to the end of the statement that `text` begins with.
@@ -228,8 +230,13 @@ impl<'a> Pieces<'a> {
         let mut lexer = Lexer::new(text, self.dialect);
         loop {
             let start = lexer.skip_space();
-            if lexer.next().is_none_or(|token| token.kind != TokenKind::Comment) {
-                return start;
+            match lexer.next() {
+                Some(token) if token.kind == TokenKind::Comment && self.delimiter_in(text, token).is_none() => {}
+                // Where no statement has begun, the client needs no space after the dashes.
+                _ if text[start..].starts_with("--") => {
+                    return text[start..].find(['\n', '\r']).map_or(text.len(), |length| start + length);
+                }
+                _ => return start,
             }
         }
     }
@@ -326,6 +333,8 @@ mod tests {
             &["CREATE PROCEDURE p() BEGIN a; END", "b", "c"],
         );
         check("delimiter //\na; b //c// delimiter ;\nd;e", &["a", "b", "c", "d", "e"]);
+        check("DELIMITER #\na# b\n#\nDELIMITER ;\nc # d\n;", &["a", "b", "c"]);
+        check("a; --it's why\nb --1;", &["a", "b --1"]);
         check("DELIMITER |\na|b\n|", &["a", "b"]);
         check("DELIMITER\n$$\na; b $$\nDELIMITER ;\nc;", &["a", "b", "c"]);
     }

@@ -134,13 +134,15 @@ impl Reader {
             (_, Kind::CreateDatabase | Kind::AlterDatabase | Kind::DropDatabase)
                 if has("EXISTS") || has("CHARACTER") => {}
             (_, Kind::CreateDatabase) => {}
+            (_, Kind::Show) if has("WARNINGS") => {}
             (_, Kind::Do | Kind::Query) if has("SETVAL") => {}
             _ if all[0].is_word(text, "DROP") && has("EXISTS") => {
                 // A dump first creates a stand-in for each view.
                 let name = all[all.len() - 1].unquoted(text, dialect).into_owned();
                 let is_of_file = |it: &Declared| it.place.as_ref().is_some_and(|own| own.file == place.file);
-                self.schema
-                    .retain(|object, it| !(object.kind == ObjectKind::View && object.name == name && is_of_file(it)));
+                let is_dropped =
+                    |kind| kind == ObjectKind::View || kind == ObjectKind::Table && tree.kind == Kind::DropTable;
+                self.schema.retain(|object, it| !(is_dropped(object.kind) && object.name == name && is_of_file(it)));
                 self.dropped.push((place, name));
             }
             (_, Kind::CreateIndex) => self.read_added_keys(text, dialect, "ON", place)?,
@@ -202,6 +204,16 @@ impl Reader {
             _ => {}
         }
         let Object { kind, name, .. } = declared.object.clone();
+        // mydumper writes the stand-in of a view into a file of its own.
+        let is_of_mydumper = |place: &FileLine| place.file.contains("-schema-view.sql");
+        let view = self.schema.get(&Object::new(ObjectKind::View, "", &name)).and_then(|view| view.place.as_ref());
+        match kind {
+            ObjectKind::Table if view.is_some_and(is_of_mydumper) => return Ok(()),
+            ObjectKind::View if is_of_mydumper(&place) => {
+                drop(self.schema.remove(&Object::new(ObjectKind::Table, "", &name)))
+            }
+            _ => {}
+        }
         let shares_name = |other: ObjectKind| other == kind || [other, kind].iter().all(|it| *it <= ObjectKind::View);
         let rivals =
             [ObjectKind::Sequence, ObjectKind::Table, ObjectKind::View, kind].into_iter().filter(|it| shares_name(*it));

@@ -178,7 +178,7 @@ pub fn prepare_state_transfer(node: &Node) {
 
 /// Starts a node as a service manager does: again when the server gives up. Galera's own joins fail at times (an IST
 /// that starts at a wrong seqno, a port that is not free yet), and that is not what is tested here.
-async fn start_again(node: &Node) -> Result<(), Error> {
+pub async fn start_again(node: &Node) -> Result<(), Error> {
     prepare_state_transfer(node);
     for attempt in 1..3 {
         match node.start().await {

@@ -51,6 +51,7 @@ impl Folder {
 
     pub fn write(&self, (name, text): (&str, &str)) -> String {
         let path = self.0.path().join(name);
+        std::fs::create_dir_all(path.parent().unwrap()).unwrap();
         std::fs::write(&path, text).unwrap();
         path.display().to_string()
     }
@@ -109,7 +110,7 @@ async fn each_file_runs_once() -> Result<(), Error> {
     let plan = in_shop(&sandbox, &["plan", folder.path(), "--format", "json"]).expect_code(0);
     let plan: Value = serde_json::from_str(&plan.stdout).unwrap();
     assert_eq!((&plan["statements"], &plan["files"]), (&Value::Array(Vec::new()), &Value::Null));
-    let records = "select group_concat(name order by f.token, place) from galera_schema.applied_file f join galera_schema.run on run = id";
+    let records = "select group_concat(name order by step, place) from shop.galera_schema_history";
     assert_eq!(
         value(&sandbox, records).await?,
         "V1__coupons.sql,V2__bonus.sql,V10__double.sql,V11__again.sql,V12__nothing.sql"
@@ -242,7 +243,6 @@ async fn a_baseline_is_named_by_its_folder() -> Result<(), Error> {
     sandbox.nodes()[0].execute_in("shop", &format!("{}{}", COUPONS.1, BONUS.1)).await?;
     let folder = Folder::of(&[]);
     for (name, sql) in [("0_init", COUPONS.1), ("1_bonus", BONUS.1), ("2_double", DOUBLE.1)] {
-        std::fs::create_dir(format!("{}/{name}", folder.path())).unwrap();
         folder.write((&format!("{name}/migration.sql"), sql));
     }
     folder.apply(&sandbox, &["--baseline", "."]).expect_code(2);
@@ -259,17 +259,18 @@ async fn history_is_never_replayed() -> Result<(), Error> {
     seeds.apply(&sandbox, &[]).expect_code(3);
     seeds.apply(&sandbox, &[ALL_NEW]).expect_code(0);
     let (folder, dump) = (Folder::of(&[BONUS]), format!("DROP TABLE IF EXISTS coupon; {}", COUPONS.1));
-    let mut refusals = Vec::new();
     for first in
         ["CREATE TABLE IF NOT EXISTS coupon (id INT PRIMARY KEY)", &dump, "CREATE TABLE gone (id INT PRIMARY KEY)"]
     {
         folder.write((COUPONS.0, first));
         let refused = folder.apply(&sandbox, &["--yes"]).expect_code(3);
         let said = &refused.stderr;
-        assert!(said.lines().count() < 12 && said.contains("--accept none-applied"), "{said}");
-        refusals.push(refused);
+        assert!(
+            said.lines().count() < 12 && said.contains("--accept none-applied") && !said.contains("Next:"),
+            "{said}"
+        );
     }
-    refusals.pop().unwrap().follow_next().expect_code(0);
+    folder.apply(&sandbox, &["--baseline", BONUS.0]).expect_code(0);
     folder.write(DOUBLE);
     folder.apply(&sandbox, &[]).expect_code(0);
     assert_eq!(credit(&sandbox).await?, "220");
@@ -311,10 +312,10 @@ async fn a_named_file_that_has_run_is_named() -> Result<(), Error> {
     in_shop(&sandbox, &["apply", "--once", &bonus]).expect_code(0);
     folder.apply(&sandbox, &[]).expect_code(0);
     assert_eq!(credit(&sandbox).await?, "110");
-    assert_says(
-        &in_shop(&sandbox, &["apply", "--yes", &bonus]).expect_code(0),
-        &["V2__bonus.sql` has run before in `shop`"],
-    );
+    let asked = in_shop(&sandbox, &["apply", "--yes", &bonus]).expect_code(3);
+    assert_says(&asked, &["V2__bonus.sql` has run before in `shop`", "`--once` skips it"]);
+    assert_eq!(credit(&sandbox).await?, "110");
+    in_shop(&sandbox, &["apply", "--accept=run-again", &bonus]).expect_code(0);
     assert_eq!(credit(&sandbox).await?, "120");
 
     // It says itself where it runs.
@@ -341,14 +342,14 @@ async fn an_aborted_run_records_what_stays() -> Result<(), Error> {
 }
 
 /// Starts the command, and kills it after so many events and microseconds. Whether it was still running.
-fn kill_after(config: &Path, folder: &Folder, events: usize, micros: u64) -> bool {
+pub fn kill_after(config: &Path, (folder, database): (&Folder, &str), events: usize, micros: u64) -> bool {
     let mut command = program();
     command.arg("--config").arg(config).args([
         "apply",
         "--format",
         "ndjson",
         "--database",
-        "shop",
+        database,
         ALL_NEW,
         folder.path(),
     ]);
@@ -378,14 +379,19 @@ async fn killed_at_twenty_moments() -> Result<(), Error> {
         add(file);
         // Each start has a new file, so none is over before its kill; the moments go round the steps of a run.
         if file > 10 {
-            kills += usize::from(kill_after(&sandbox.schema_toml(), &folder, 1 + file % 5, 977 * (file as u64 % 13)));
+            kills += usize::from(kill_after(
+                &sandbox.schema_toml(),
+                (&folder, "shop"),
+                1 + file % 5,
+                977 * (file as u64 % 13),
+            ));
         }
     }
     assert!(kills >= 15, "only {kills} starts were killed");
     folder.apply(&sandbox, &[]).expect_code(0);
     assert_eq!(value(&sandbox, "select concat(count(*), ' ', count(distinct file)) from shop.ran").await?, "30 30");
     let records =
-        "select concat(count(*), ' ', count(distinct name)) from galera_schema.applied_file where state = 'applied'";
+        "select concat(count(*), ' ', count(distinct name)) from shop.galera_schema_history where state = 'applied'";
     assert_eq!(value(&sandbox, records).await?, "30 30");
     Ok(())
 }
@@ -445,7 +451,8 @@ async fn each_tenant_has_a_session_of_its_own() -> Result<(), Error> {
     schema(&sandbox, &["apply", folder.path(), "--databases", "shop_*", ALL_NEW]).expect_code(0);
     for (name, n) in [("shop_1", 10111), ("shop_2", 10119), ("shop_3", 10113)] {
         let query = format!(
-            "select concat(n, table_comment) from {name}.item, information_schema.tables where table_schema = '{name}' and größe is not null"
+            "select concat(n, table_comment) from {name}.item, information_schema.tables where table_schema = '{name}' and \
+             table_name = 'item' and größe is not null"
         );
         assert_eq!(value(&sandbox, &query).await?, format!("{n}{name}"));
     }

@@ -100,6 +100,7 @@ mod secrets;
 #[path = "../servers.rs"]
 mod servers;
 mod shadow_table;
+mod shipped_scripts;
 mod sites;
 mod size_limits;
 mod soak;
@@ -178,6 +179,7 @@ fn areas() -> Vec<Test> {
         releases::tests(),
         report::tests(),
         restores::tests(),
+        shipped_scripts::tests(),
         beside::tests(),
         odd_tables::tests(),
         resume::tests(),

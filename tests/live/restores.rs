@@ -1,27 +1,26 @@
-//! A database is restored from a dump, and the journal outlives that.
+//! A database carries its own record of applied files through dumps, restores and clones.
 
 use std::process::Stdio;
+use std::time::Duration;
 
 use galera_schema::sandbox::{Error, Sandbox};
 
 use crate::deadline::command;
-use crate::folders::{ALL_NEW, Folder, assert_says, in_shop, value};
+use crate::folders::{ALL_NEW, Folder, assert_says, in_shop, kill_after, value};
+use crate::referee::shapes::Dice;
+use crate::running::cluster;
 use crate::support::{Test, all_caught_up, database, schema, shared};
 
 pub fn tests() -> Vec<Test> {
     vec![
-        test!(Quick, a_corrected_file_runs_whole_after_a_restore),
-        test!(Full, a_folder_is_set_back_to_the_dump),
-        test!(Full, later_runs_without_tables_hide_no_restore),
-        test!(Full, a_restore_to_the_baseline_runs_the_later_files),
-        test!(Full, rebuilds_raise_no_alarm),
-        test!(Full, a_truncation_and_an_idle_row_change_raise_no_alarm),
-        test!(Full, an_unclear_restore_is_asked_about_once),
-        test!(Full, a_clean_up_hides_no_restore),
+        test!(Quick, a_restore_and_a_clone_have_the_record_of_their_dump),
+        test!(Full, a_dump_from_before_the_first_run_asks),
+        test!(Full, the_records_of_the_journal_move),
+        test!(Full, a_baseline_is_taken_back),
+        test!(Full, a_stopped_run_is_not_continued_on_restored_rows),
+        test!(Full, a_copy_from_the_middle_of_a_run_asks),
         test!(Full, a_column_that_a_later_file_has_filled_is_not_reverted),
-        test!(Full, a_hotfix_hides_no_restore),
-        test!(Full, a_trigger_that_a_restore_has_dropped_is_missed),
-        test!(Full, a_stopped_run_is_not_resumed_on_restored_rows),
+        test!(Long, drawn_histories),
     ]
 }
 
@@ -39,123 +38,145 @@ async fn sum(sandbox: &Sandbox) -> Result<String, Error> {
     value(sandbox, "select sum(cents) from shop.price").await
 }
 
+const CENTS: (&str, &str) = ("1_cents.sql", "UPDATE price SET cents = cents * 100");
+const RAISE: (&str, &str) = ("2_raise.sql", "UPDATE price SET cents = cents + 1");
+
 struct Dump(tempfile::NamedTempFile);
 
 impl Dump {
-    fn of(sandbox: &Sandbox, options: &[&str]) -> Self {
+    fn of(sandbox: &Sandbox, name: &str) -> Self {
         let file = tempfile::NamedTempFile::new().unwrap();
         let mut dump = command("/usr/bin/mariadb-dump");
-        dump.env("MYSQL_HOME", sandbox.nodes()[0].client_home()).args(["--skip-lock-tables", "--skip-add-locks"]);
-        assert!(
-            dump.args(options).args(["--databases", "shop"]).stdout(file.reopen().unwrap()).status().unwrap().success()
-        );
+        dump.env("MYSQL_HOME", sandbox.nodes()[0].client_home()).args(["--skip-lock-tables", "--skip-add-locks", name]);
+        assert!(dump.stdout(file.reopen().unwrap()).status().unwrap().success());
         Self(file)
     }
 
-    async fn restore(&self, sandbox: &Sandbox) {
+    /// Replaces the tables that the dump holds, and leaves the others.
+    async fn load(&self, sandbox: &Sandbox, name: &str) {
+        all_caught_up(sandbox).await;
         let mut client = command("/usr/bin/mariadb");
         client.env("MYSQL_HOME", sandbox.nodes()[1].client_home()).stdin(Stdio::from(self.0.reopen().unwrap()));
-        assert!(client.status().unwrap().success());
+        assert!(client.arg(name).status().unwrap().success());
         all_caught_up(sandbox).await;
     }
-}
 
-async fn a_corrected_file_runs_whole_after_a_restore() -> Result<(), Error> {
-    let sandbox = shared().await;
-    prices(&sandbox).await?;
-    let (dump, folder) = (Dump::of(&sandbox, &["--add-drop-database"]), Folder::of(&[]));
-    in_shop(&sandbox, &["apply", &folder.write(FAILS)]).expect_code(6);
-    dump.restore(&sandbox).await;
-    let refused = in_shop(&sandbox, &["apply", &folder.write(CORRECTED)]).expect_code(3);
-    assert_says(&refused, &["seems to have been restored", "shop.price"]);
-    assert_eq!(sum(&sandbox).await?, "11");
-    refused.follow_next().expect_code(0);
-    assert_eq!(sum(&sandbox).await?, "2000");
-    Ok(())
-}
-
-async fn a_folder_is_set_back_to_the_dump() -> Result<(), Error> {
-    let sandbox = shared().await;
-    prices(&sandbox).await?;
-    let folder = Folder::of(&[("1_cents.sql", "UPDATE price SET cents = cents * 100")]);
-    folder.apply(&sandbox, &[ALL_NEW]).expect_code(0);
-    let dump = Dump::of(&sandbox, &[]);
-    for file in [("2_tax.sql", "ALTER TABLE price ADD tax INT"), ("3_raise.sql", "UPDATE price SET cents = cents + 1")]
-    {
-        folder.write(file);
-        folder.apply(&sandbox, &[]).expect_code(0);
+    async fn restore(&self, sandbox: &Sandbox, name: &str) {
+        database(sandbox, name).await;
+        self.load(sandbox, name).await;
     }
-    dump.restore(&sandbox).await;
-    let refused = folder.apply(&sandbox, &[]).expect_code(3);
-    assert_says(&folder.apply(&sandbox, &["--accept", "not-restored"]).expect_code(0), &["Nothing is pending."]);
-    refused.follow_next().expect_code(0);
-    assert_eq!(value(&sandbox, "select concat(sum(cents), ' ', count(tax)) from shop.price").await?, "1102 0");
-    // A dump of the present state leaves the record true.
-    Dump::of(&sandbox, &["--add-drop-database"]).restore(&sandbox).await;
+}
+
+async fn a_restore_and_a_clone_have_the_record_of_their_dump() -> Result<(), Error> {
+    let sandbox = shared().await;
+    prices(&sandbox).await?;
+    let folder = Folder::of(&[CENTS]);
+    folder.apply(&sandbox, &[ALL_NEW]).expect_code(0);
+    let dump = Dump::of(&sandbox, "shop");
+    folder.write(RAISE);
+    folder.apply(&sandbox, &[]).expect_code(0);
+    by_hand(&sandbox, "OPTIMIZE TABLE price").await?;
     assert_says(&folder.apply(&sandbox, &[]).expect_code(0), &["Nothing is pending."]);
+    dump.load(&sandbox, "shop").await;
+    dump.restore(&sandbox, "shop_clone").await;
+    for name in ["shop", "shop_clone"] {
+        schema(&sandbox, &["apply", "--database", name, folder.path()]).expect_code(0);
+        assert_eq!(value(&sandbox, &format!("select sum(cents) from {name}.price")).await?, "1102");
+    }
+    let pulled = Folder::of(&[]);
+    in_shop(&sandbox, &["pull", pulled.path()]).expect_code(0);
+    let files = command("grep").args(["-rl", "galera_schema_history", pulled.path()]).output().unwrap();
+    assert_eq!(String::from_utf8_lossy(&files.stdout), "");
+    in_shop(&sandbox, &["diff", pulled.path()]).expect_code(0);
     Ok(())
 }
 
-async fn later_runs_without_tables_hide_no_restore() -> Result<(), Error> {
+async fn a_dump_from_before_the_first_run_asks() -> Result<(), Error> {
     let sandbox = shared().await;
     prices(&sandbox).await?;
-    let dump = Dump::of(&sandbox, &["--add-drop-database"]);
-    let folder = Folder::of(&[("1_cents.sql", "UPDATE price SET cents = cents * 100")]);
+    let (dump, folder) = (Dump::of(&sandbox, "shop"), Folder::of(&[CENTS, RAISE]));
+    folder.apply(&sandbox, &["--baseline", CENTS.0]).expect_code(0);
+    dump.restore(&sandbox, "shop").await;
+    let asked = folder.apply(&sandbox, &["--yes"]).expect_code(3);
+    assert_says(&asked, &["has lost its table", "--baseline FILE"]);
+    assert!(!asked.stderr.contains("Next:"), "{}", asked.stderr);
+    folder.apply(&sandbox, &["--baseline", CENTS.0]).expect_code(0);
+    assert_eq!(sum(&sandbox).await?, "13");
+    Ok(())
+}
+
+async fn the_records_of_the_journal_move() -> Result<(), Error> {
+    let sandbox = shared().await;
+    prices(&sandbox).await?;
+    let folder = Folder::of(&[CENTS]);
     folder.apply(&sandbox, &[ALL_NEW]).expect_code(0);
-    for number in 2..=13 {
-        folder.write((&format!("{number}_view.sql"), &format!("CREATE OR REPLACE VIEW step AS SELECT {number}")));
-        folder.apply(&sandbox, &[]).expect_code(0);
-    }
-    dump.restore(&sandbox).await;
-    folder.apply(&sandbox, &[]).expect_code(3).follow_next().expect_code(0);
-    assert_eq!(sum(&sandbox).await?, "1100");
+    // An earlier release has left its records in the journal alone.
+    by_hand(
+        &sandbox,
+        "DROP TABLE galera_schema_history; DELETE FROM galera_schema.applied_file WHERE state = 'tracked'",
+    )
+    .await?;
+    assert_says(&folder.apply(&sandbox, &[]).expect_code(0), &["Nothing is pending."]);
+    let records = "select group_concat(name, ' ', state order by step) from shop.galera_schema_history";
+    assert_eq!(value(&sandbox, records).await?, "1_cents.sql applied");
+    folder.write(RAISE);
+    folder.apply(&sandbox, &[]).expect_code(0);
+    assert_eq!(value(&sandbox, records).await?, "1_cents.sql applied,2_raise.sql applied");
+    assert_eq!(sum(&sandbox).await?, "1102");
     Ok(())
 }
 
-async fn a_restore_to_the_baseline_runs_the_later_files() -> Result<(), Error> {
+async fn a_baseline_is_taken_back() -> Result<(), Error> {
     let sandbox = shared().await;
     prices(&sandbox).await?;
-    let dump = Dump::of(&sandbox, &["--add-drop-database"]);
-    let folder = Folder::of(&[
-        ("1_raise.sql", "UPDATE price SET cents = cents + 1"),
-        ("2_cents.sql", "UPDATE price SET cents = cents * 100"),
-    ]);
-    folder.apply(&sandbox, &["--baseline", "1_raise.sql"]).expect_code(0);
-    dump.restore(&sandbox).await;
-    folder.apply(&sandbox, &[]).expect_code(3).follow_next().expect_code(3).follow_next().expect_code(0);
-    assert_eq!(sum(&sandbox).await?, "1100");
+    let folder = Folder::of(&[CENTS, RAISE]);
+    folder.apply(&sandbox, &["--baseline", RAISE.0]).expect_code(0);
+    folder.apply(&sandbox, &["--undo-baseline", RAISE.0]).expect_code(0);
+    assert_eq!(sum(&sandbox).await?, "11");
+    folder.apply(&sandbox, &[]).expect_code(0);
+    // A file that has run is no baseline.
+    folder.apply(&sandbox, &["--undo-baseline", RAISE.0]).expect_code(0);
+    folder.apply(&sandbox, &[]).expect_code(0);
+    assert_eq!(sum(&sandbox).await?, "13");
     Ok(())
 }
 
-async fn rebuilds_raise_no_alarm() -> Result<(), Error> {
+async fn a_stopped_run_is_not_continued_on_restored_rows() -> Result<(), Error> {
     let sandbox = shared().await;
     prices(&sandbox).await?;
-    let folder = Folder::of(&[FAILS]);
-    let file = folder.write(FAILS);
-    in_shop(&sandbox, &["apply", &file]).expect_code(6);
-    schema(&sandbox, &["abort", "--yes"]).expect_code(0);
-    folder.write(CORRECTED);
-    for sql in ["OPTIMIZE TABLE price", "ALTER TABLE price MODIFY cents BIGINT, ADD KEY (cents)"] {
-        sandbox.nodes()[1].execute_in("shop", sql).await?;
-        all_caught_up(&sandbox).await;
-        assert_says(&in_shop(&sandbox, &["plan", &file]).expect_code(0), &["goes on at statement 2"]);
-    }
-    in_shop(&sandbox, &["apply", &file]).expect_code(0);
-    assert_eq!(sum(&sandbox).await?, "2000");
-    Ok(())
-}
-
-async fn a_stopped_run_is_not_resumed_on_restored_rows() -> Result<(), Error> {
-    let sandbox = shared().await;
-    prices(&sandbox).await?;
-    let (dump, folder) = (Dump::of(&sandbox, &[]), Folder::of(&[]));
+    let (dump, folder) = (Dump::of(&sandbox, "shop"), Folder::of(&[]));
     in_shop(&sandbox, &["apply", &folder.write(FAILS)]).expect_code(6);
-    dump.restore(&sandbox).await;
-    let refused = schema(&sandbox, &["resume", "--yes"]).expect_code(3);
-    assert_says(&refused, &["seems to have been restored"]);
-    refused.follow_next().expect_code(0);
-    in_shop(&sandbox, &["apply", &folder.write(CORRECTED)]).expect_code(3).follow_next().expect_code(0);
+    // The server notes in whole seconds when a table was made.
+    tokio::time::sleep(Duration::from_millis(1100)).await;
+    dump.load(&sandbox, "shop").await;
+    assert_says(&schema(&sandbox, &["resume", "--yes"]).expect_code(3), &["as by a restore"]);
+    let corrected = folder.write(CORRECTED);
+    in_shop(&sandbox, &["apply", &corrected]).expect_code(3).follow_next().expect_code(0);
+    assert_says(&in_shop(&sandbox, &["apply", &corrected]).expect_code(3), &["--accept partly-applied"]);
+    assert_eq!(sum(&sandbox).await?, "11");
+    in_shop(&sandbox, &["apply", &corrected, "--accept=partly-applied"]).expect_code(0);
     assert_eq!(sum(&sandbox).await?, "2000");
+    Ok(())
+}
+
+async fn a_copy_from_the_middle_of_a_run_asks() -> Result<(), Error> {
+    let sandbox = shared().await;
+    prices(&sandbox).await?;
+    let folder = Folder::of(&[("1_a.sql", "DO 1")]);
+    folder.apply(&sandbox, &[ALL_NEW]).expect_code(0);
+    let before = Dump::of(&sandbox, "shop");
+    folder.write(("2_b.sql", FAILS.1));
+    folder.apply(&sandbox, &[]).expect_code(6);
+    Dump::of(&sandbox, "shop").restore(&sandbox, "shop_clone").await;
+    before.load(&sandbox, "shop").await;
+    let refused = schema(&sandbox, &["resume", "--yes"]).expect_code(3);
+    assert_says(&refused, &["was restored from a backup"]);
+    refused.follow_next().expect_code(0);
+    folder.write(("2_b.sql", CORRECTED.1));
+    folder.apply(&sandbox, &[]).expect_code(0);
+    assert_eq!(sum(&sandbox).await?, "2000");
+    let asked = schema(&sandbox, &["apply", "--database", "shop_clone", folder.path()]).expect_code(3);
+    assert_says(&asked, &["a copy from the middle of run"]);
     Ok(())
 }
 
@@ -176,55 +197,6 @@ async fn by_hand(sandbox: &Sandbox, sql: &str) -> Result<(), Error> {
     Ok(())
 }
 
-async fn a_truncation_and_an_idle_row_change_raise_no_alarm() -> Result<(), Error> {
-    let sandbox = shared().await;
-    prices(&sandbox).await?;
-    by_hand(&sandbox, "CREATE TABLE job (id INT PRIMARY KEY)").await?;
-    let folder = deployed(&sandbox, &["INSERT INTO job VALUES (1)"]);
-    by_hand(&sandbox, "TRUNCATE job").await?;
-    folder.write(("2_step.sql", "ALTER TABLE job ADD n INT"));
-    folder.apply(&sandbox, &[]).expect_code(0);
-    folder.write(("3_step.sql", "DELETE FROM price WHERE id = 99"));
-    folder.apply(&sandbox, &[]).expect_code(0);
-    by_hand(&sandbox, "OPTIMIZE TABLE price, job").await?;
-    assert_says(&folder.apply(&sandbox, &[]).expect_code(0), &["Nothing is pending."]);
-    Ok(())
-}
-
-async fn an_unclear_restore_is_asked_about_once() -> Result<(), Error> {
-    let sandbox = shared().await;
-    prices(&sandbox).await?;
-    by_hand(&sandbox, "INSERT INTO price SELECT seq, 0 FROM seq_3_to_6000").await?;
-    let dump = Dump::of(&sandbox, &[]);
-    let newest =
-        "CREATE TABLE IF NOT EXISTS rate (id INT PRIMARY KEY); UPDATE price SET cents = cents + 100 WHERE id = 6000";
-    let folder = deployed(&sandbox, &[newest]);
-    by_hand(&sandbox, "OPTIMIZE TABLE price").await?;
-    let asked = folder.apply(&sandbox, &[]).expect_code(3);
-    assert_says(&asked, &["may have been restored", "--accept restored", "--accept not-restored"]);
-    assert!(!asked.next_command().contains("restored"));
-    folder.apply(&sandbox, &["--accept", "not-restored"]).expect_code(0);
-    folder.apply(&sandbox, &[]).expect_code(0);
-    // The answer does not cover a later restore, which leaves the new table in place.
-    dump.restore(&sandbox).await;
-    folder.apply(&sandbox, &[]).expect_code(3);
-    folder.apply(&sandbox, &["--accept", "restored"]).expect_code(0);
-    assert_eq!(sum(&sandbox).await?, "111");
-    Ok(())
-}
-
-async fn a_clean_up_hides_no_restore() -> Result<(), Error> {
-    let sandbox = shared().await;
-    prices(&sandbox).await?;
-    let dump = Dump::of(&sandbox, &["--add-drop-database"]);
-    let convert = "ALTER TABLE price ADD was INT; UPDATE price SET was = cents, cents = cents * 100";
-    let folder = deployed(&sandbox, &[convert, "ALTER TABLE price DROP was"]);
-    dump.restore(&sandbox).await;
-    folder.apply(&sandbox, &["--accept=data-loss"]).expect_code(3).follow_next().expect_code(0);
-    assert_eq!(sum(&sandbox).await?, "1100");
-    Ok(())
-}
-
 async fn a_column_that_a_later_file_has_filled_is_not_reverted() -> Result<(), Error> {
     let sandbox = shared().await;
     prices(&sandbox).await?;
@@ -239,38 +211,64 @@ async fn a_column_that_a_later_file_has_filled_is_not_reverted() -> Result<(), E
     Ok(())
 }
 
-async fn a_hotfix_hides_no_restore() -> Result<(), Error> {
-    let sandbox = shared().await;
-    prices(&sandbox).await?;
-    let dump = Dump::of(&sandbox, &["--add-drop-database"]);
-    let folder = deployed(&sandbox, &["UPDATE price SET cents = cents * 100"]);
-    let beside = Folder::of(&[]);
-    in_shop(&sandbox, &["apply", &beside.write(("first.sql", "ALTER TABLE price FORCE"))]).expect_code(0);
-    folder.apply(&sandbox, &[]).expect_code(0);
-    folder.write(("2_step.sql", "UPDATE price SET cents = cents + 1"));
-    folder.apply(&sandbox, &[]).expect_code(0);
-    dump.restore(&sandbox).await;
-    in_shop(&sandbox, &["apply", &beside.write(("second.sql", "ALTER TABLE price ADD KEY (cents)"))]).expect_code(0);
-    folder.apply(&sandbox, &[]).expect_code(3).follow_next().expect_code(0);
-    assert_eq!(sum(&sandbox).await?, "1102");
-    Ok(())
-}
-
-async fn a_trigger_that_a_restore_has_dropped_is_missed() -> Result<(), Error> {
-    let sandbox = shared().await;
-    prices(&sandbox).await?;
-    let dump = Dump::of(&sandbox, &[]);
-    let folder = deployed(&sandbox, &["CREATE TRIGGER audit BEFORE INSERT ON price FOR EACH ROW DO 0"]);
-    by_hand(&sandbox, "OPTIMIZE TABLE price").await?;
-    folder.apply(&sandbox, &[]).expect_code(0);
-    Dump::of(&sandbox, &[]).restore(&sandbox).await;
-    folder.apply(&sandbox, &[]).expect_code(0);
-    dump.restore(&sandbox).await;
-    assert_says(&folder.apply(&sandbox, &[]).expect_code(3), &["shop.audit (trigger) is missing"]);
-    folder.apply(&sandbox, &["--accept", "restored"]).expect_code(0);
-    assert_eq!(
-        value(&sandbox, "select count(*) from information_schema.triggers where trigger_schema = 'shop'").await?,
-        "1"
-    );
+/// `SCHEMA_HISTORIES` histories of deploys, kills, dumps, restores, clones, truncations and state transfers. Each file adds a row with
+/// its number, so the rows show whether one was skipped or has run twice.
+async fn drawn_histories() -> Result<(), Error> {
+    let sandbox = cluster().await;
+    let count: u64 = std::env::var("SCHEMA_HISTORIES").map_or(20, |count| count.parse().unwrap());
+    let mut seen = std::collections::BTreeMap::<&str, usize>::new();
+    for seed in 0..count {
+        let (mut dice, folder, mut name) = (Dice(seed), Folder::of(&[]), format!("shop_{seed}"));
+        database(&sandbox, &name).await;
+        let tables = "CREATE TABLE ran (id SERIAL PRIMARY KEY, file INT); CREATE TABLE job (id INT PRIMARY KEY)";
+        sandbox.nodes()[0].execute_in(&name, tables).await?;
+        let (mut dumps, mut has_no_table) = (vec![Dump::of(&sandbox, &name)], true);
+        for file in 1..=4 {
+            let sql = format!("INSERT INTO ran (file) VALUES ({file}); ALTER TABLE job ADD c{file} INT");
+            folder.write((&format!("{file}_step.sql"), &sql));
+            let event = match dice.one_of(&["kill", "restore", "load", "clone", "truncation", "rebuild"]) {
+                _ if file == 1 => "first run",
+                _ if dice.percent(2) => "state transfer",
+                event => event,
+            };
+            *seen.entry(event).or_default() += 1;
+            match event {
+                "kill" => {
+                    let micros = 977 * dice.below(13) as u64;
+                    kill_after(&sandbox.schema_toml(), (&folder, &name), 1 + dice.below(6), micros);
+                }
+                "restore" | "clone" => {
+                    if event == "clone" {
+                        sandbox.nodes()[0].execute(&format!("DROP DATABASE {name}")).await?;
+                        name += "c";
+                    }
+                    let at = dice.below(dumps.len());
+                    dumps[at].restore(&sandbox, &name).await;
+                    has_no_table = at == 0;
+                }
+                "load" => dumps[1 + dice.below(dumps.len() - 1)].load(&sandbox, &name).await,
+                "truncation" => sandbox.nodes()[0].execute_in(&name, "TRUNCATE job").await?,
+                "rebuild" => sandbox.nodes()[0].execute_in(&name, "OPTIMIZE TABLE ran, job").await?,
+                "state transfer" => {
+                    let node = &sandbox.nodes()[0];
+                    node.stop().await?;
+                    std::fs::remove_file(node.data_dir().join("grastate.dat")).unwrap();
+                    crate::faults::start_again(node).await?;
+                }
+                _ => {}
+            }
+            let deploy = ["apply", "--database", &name, folder.path(), ALL_NEW];
+            schema(&sandbox, &deploy[..4]).expect_code(if has_no_table { 3 } else { 0 });
+            if std::mem::take(&mut has_no_table) {
+                schema(&sandbox, &deploy).expect_code(0);
+            }
+            let ran = value(&sandbox, &format!("select group_concat(file order by id) from {name}.ran")).await?;
+            let once = Vec::from_iter((1..=file).map(|number| number.to_string())).join(",");
+            assert_eq!(ran, once, "history {seed}, after a {event}");
+            dumps.push(Dump::of(&sandbox, &name));
+        }
+        sandbox.nodes()[0].execute(&format!("DROP DATABASE {name}")).await?;
+    }
+    println!("{count} histories: {seen:?}");
     Ok(())
 }

@@ -15,7 +15,6 @@ use crate::engine::open_run;
 use crate::engine::runtime::finished_run::without_values;
 use crate::engine::runtime::past_runs::results;
 use crate::failure::{ExitCode, Failure};
-use crate::plan::files::footprint::RunFootprint;
 use crate::plan::{Pass, Plan};
 use crate::report;
 use crate::report::run::{NodeSeconds, PastRun, PastStatement, ToolStatement};
@@ -155,7 +154,8 @@ fn past_run(run: &RunRow, results: &[StatementResult], reverted_by: Option<Strin
     }
     let mut outcome = run.summary.clone();
     if let Some(fields) = outcome.as_object_mut() {
-        fields.remove(RunFootprint::FIELD);
+        // Releases before 0.3.0 have noted digests of rows there.
+        fields.remove("footprint");
     }
     PastRun {
         run: run.id.clone(),

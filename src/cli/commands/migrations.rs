@@ -4,12 +4,11 @@ use std::path::PathBuf;
 
 use serde_json::json;
 
-use crate::cli::Global;
 use crate::cli::databases::DatabaseArgs;
-use crate::cli::input::InputArgs;
 use crate::cli::planning::{apply_framework, parse_name_value};
 use crate::cli::terminal::output;
-use crate::config::ConnectionArgs;
+use crate::cli::{Global, folder};
+use crate::config::{ConnectionArgs, Offline};
 use crate::engine::migrate::choose_node;
 use crate::engine::planner::{Listed, listing};
 use crate::failure::{ExitCode, Failure};
@@ -23,8 +22,9 @@ Examples:
   schema migrations --database shop db/migrations
   schema migrations --databases 'shop_*' --format json db/migrations")]
 pub(crate) struct Args {
-    /// The folder.
-    folder: PathBuf,
+    /// The folder, or several that are one history.
+    #[arg(required = true)]
+    folder: Vec<PathBuf>,
     #[command(flatten)]
     databases: DatabaseArgs,
     /// Whose migrations these are, as for `schema apply`.
@@ -42,12 +42,13 @@ pub(crate) struct Args {
 
 pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     args.databases.require()?;
-    if !args.folder.is_dir() {
-        return Err(Failure::usage(format!("`{}` is no folder.", args.folder.display())));
+    if let Some(other) = args.folder.iter().find(|path| !path.is_dir()) {
+        return Err(Failure::usage(format!("`{}` is no folder.", other.display())));
     }
-    let texts = InputArgs { files: vec![args.folder.clone()], execute: Vec::new() }.read()?;
+    let config = Offline::load(global.config.as_deref().filter(|path| !path.as_os_str().is_empty()))?;
+    let texts = folder::migrations(&args.folder, &config.selection)?;
     let placeholders = args.placeholders.iter().cloned().collect();
-    let texts = apply_framework(texts, true, args.framework, global.config.as_deref(), &placeholders)?;
+    let texts = apply_framework(texts, true, args.framework, &config, &placeholders);
     let texts = Vec::from_iter(texts.into_iter().flat_map(Text::into_changesets));
     let all = crate::cli::block_on(async {
         let settings = global.settings(&args.connection)?;

@@ -8,13 +8,13 @@ mod emptiness;
 mod filename;
 pub(crate) mod filters;
 mod inflow;
+pub(crate) mod innodb_ids;
 mod node;
 pub(crate) mod purge;
 pub(crate) mod row_history;
 mod snapshots;
 pub(crate) mod stopwords;
 pub(crate) mod streaming;
-pub(crate) mod table_marks;
 mod tables;
 pub(crate) mod written;
 

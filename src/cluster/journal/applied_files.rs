@@ -1,4 +1,5 @@
-//! Which files have run in which database: one more table beside the journal's.
+//! Which files have run in which database: one more table beside the journal's. It is the record of a database that has
+//! [no table of its own](super::history), and shows whether a plan is stale.
 //!
 //! A run adds its rows in the transaction that closes it. Until then it is open, and no other run begins. So a file is recorded
 //! exactly when it has run, wherever a process is killed.
@@ -6,18 +7,23 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Journal, sql_literal};
-use crate::cluster::{ClusterError, quote_text};
+use crate::cluster::{ClusterError, Row, quote_text};
 use crate::migration::FileId;
-use crate::plan::files::footprint::RunFootprint;
-use crate::plan::files::ledger::{Ledger, Record};
-use crate::plan::files::planned::{PlannedFile, PlannedFiles};
+use crate::plan::files::ledger::{Ledger, Origin, Record};
+use crate::plan::files::planned::{FileState, PlannedFile, PlannedFiles};
+use crate::run::RunKind;
 
-const TABLE: &str = "applied_file";
+pub(super) const TABLE: &str = "applied_file";
 const COLUMNS: &str = "db varchar(64) NOT NULL, token bigint unsigned NOT NULL, place int unsigned NOT NULL, name text NOT NULL, \
     checksum char(64) NOT NULL, state varchar(16) NOT NULL, in_folder bool NOT NULL, run varchar(40) NOT NULL, at datetime(6) NOT \
     NULL, PRIMARY KEY (db, token, place)";
 
-/// What the journal has of some databases.
+/// The state of a file whose run is not closed yet.
+pub(super) const BEGUN: &str = "begun";
+/// The state of the journal's row which says that a run writes to a database's own table.
+pub(super) const TRACKED: &str = "tracked";
+
+/// The records of some databases.
 #[derive(Debug, Default)]
 pub(crate) struct Ledgers {
     pub(crate) by_database: BTreeMap<String, Ledger>,
@@ -30,7 +36,7 @@ impl Journal {
     pub(crate) async fn ledgers(&mut self, databases: &[String], checksums: &[&str]) -> Result<Ledgers, ClusterError> {
         let filter = match databases {
             [] => format!(
-                "checksum IN ({}) OR state = 'undone' OR name IN (SELECT name FROM {}.{TABLE} WHERE state = 'partial')",
+                "checksum IN ({}) OR state IN ('undone', '{TRACKED}') OR name IN (SELECT name FROM {}.{TABLE} WHERE state = 'partial')",
                 sql_in_list(checksums.iter().copied()),
                 self.database
             ),
@@ -41,39 +47,42 @@ impl Journal {
              token, place",
             self.database
         );
-        let mut ledgers = Ledgers::default();
+        let (mut ledgers, mut tracked) = (Ledgers::default(), BTreeMap::<String, BTreeSet<String>>::new());
         let rows = match self.read(&sql).await {
-            Err(error) if error.is_missing_table() => return Ok(ledgers),
+            Err(error) if error.is_missing_table() => Default::default(),
             rows => rows?,
         };
         for row in rows.iter() {
-            ledgers.as_of = ledgers.as_of.max(row.get(1)?);
-            ledgers.by_database.entry(row.get(0)?).or_default().add(Record {
-                id: FileId { name: row.get(2)?, checksum: row.get(3)? },
-                state: super::known_word(row.get(4)?)?,
-                in_folder: row.get(5)?,
-                run: row.get(6)?,
-                at: row.get(7)?,
-                applied: None,
-            });
+            if row.get::<String>(4)? == TRACKED {
+                tracked.entry(row.get(0)?).or_default().insert(row.get(6)?);
+            } else {
+                ledgers.as_of = ledgers.as_of.max(row.get(1)?);
+                ledgers.by_database.entry(row.get(0)?).or_default().add(record(&row)?);
+            }
         }
+        for (database, ledger) in &mut ledgers.by_database {
+            ledger.origin = if tracked.contains_key(database) { Origin::LostTable } else { Origin::Journal };
+        }
+        let names = BTreeSet::from_iter(databases.iter().chain(ledgers.by_database.keys()).map(String::as_str));
+        let with_history = self.with_history(&names).await?;
+        let rows = self.history_rows(&with_history).await?;
+        let has_begun_rows = rows.iter().any(|row| row.get::<String>(4).is_ok_and(|state| state == BEGUN));
+        let open =
+            if has_begun_rows && !tracked.is_empty() { self.open_run(Some(RunKind::Apply)).await? } else { None };
+        let mut own = BTreeMap::<String, Ledger>::new();
+        for row in rows.iter() {
+            let (database, record) = (row.get::<String>(0)?, record(&row)?);
+            // The journal knows how far the open run has come, but not for a clone of its database.
+            let is_of_open_run = open.as_ref().is_some_and(|run| run.id == record.run)
+                && tracked.get(&database).is_some_and(|runs| runs.contains(&record.run));
+            let ledger = own.entry(database).or_default();
+            ledger.origin = Origin::OwnTable;
+            if !(record.is_begun && is_of_open_run) {
+                ledger.add(record);
+            }
+        }
+        ledgers.by_database.extend(own);
         Ok(ledgers)
-    }
-
-    /// What each of these runs has done to its tables, if it has noted that.
-    pub(crate) async fn footprints(
-        &mut self,
-        runs: &[String],
-    ) -> Result<BTreeMap<String, Option<RunFootprint>>, ClusterError> {
-        let ids = Vec::from_iter(runs.iter().map(|run| quote_text(run))).join(", ");
-        let sql = format!("SELECT id, summary FROM {}.run WHERE id IN ({ids})", self.database);
-        let mut footprints = BTreeMap::from_iter(runs.iter().map(|run| (run.clone(), None)));
-        for row in self.read(&sql).await?.iter() {
-            let summary: Option<String> = row.get(1)?;
-            let footprint = summary.and_then(|json| RunFootprint::stored(&serde_json::from_str(&json).ok()?));
-            footprints.insert(row.get(0)?, footprint);
-        }
-        Ok(footprints)
     }
 
     /// Makes the table where it is missing. Returns how many rows one write set may have, where there is a limit.
@@ -134,7 +143,21 @@ impl Journal {
     }
 }
 
+fn record(row: &Row<'_>) -> Result<Record, ClusterError> {
+    let state: String = row.get(4)?;
+    let is_begun = state == BEGUN;
+    Ok(Record {
+        id: FileId { name: row.get(2)?, checksum: row.get(3)? },
+        state: if is_begun { FileState::Partial } else { super::known_word(state)? },
+        is_begun,
+        in_folder: row.get(5)?,
+        run: row.get(6)?,
+        at: row.get(7)?,
+        applied: None,
+    })
+}
+
 /// A list for IN, with each text once.
-fn sql_in_list<'a>(texts: impl Iterator<Item = &'a str>) -> String {
+pub(super) fn sql_in_list<'a>(texts: impl Iterator<Item = &'a str>) -> String {
     texts.collect::<BTreeSet<_>>().into_iter().map(quote_text).collect::<Vec<_>>().join(", ")
 }

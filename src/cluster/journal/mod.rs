@@ -14,6 +14,7 @@
 mod ahead;
 mod applied_files;
 mod connection;
+mod history;
 mod holding;
 mod large_plans;
 mod nested_runs;

@@ -13,7 +13,7 @@ use super::read::read_settings;
 use super::settings::{Journal, Node, Settings, Timeouts, Tls, TlsMode, Upgrade};
 use super::{Address, ConfigError, ConnectionArgs, Environment, Login, PasswordSource, units};
 use crate::lint::LintConfig;
-use crate::migration::Framework;
+use crate::migration::{Framework, Selection};
 use crate::plan::check::site_answers::SiteQuestion;
 use crate::plan::{AfterDrainTimeout, Policy, Strategy, VerifyRows};
 use crate::run::pacing::{Pacing, Window};
@@ -55,6 +55,8 @@ pub struct Offline {
     pub lint: LintConfig,
     /// `[migrations] framework`.
     pub framework: Option<Framework>,
+    /// `[migrations] include` and `exclude`.
+    pub(crate) selection: Selection,
 }
 
 impl Offline {
@@ -66,7 +68,10 @@ impl Offline {
         let (path, text) = read(named_or_default(config))?;
         let file = file::parse(&path, &text)?;
         let source = Source { path: &path, text: &text, environment: &Environment::default() };
-        Ok(Self { policy: source.policy(&file.policy)?, lint: file.lint, framework: file.migrations.framework })
+        let file::Migrations { framework, include, exclude } = file.migrations;
+        let selection = Selection::new(&include, &exclude)
+            .map_err(|error| ConfigError::in_file(&path, format!("a pattern under [migrations] is wrong: {error}")))?;
+        Ok(Self { policy: source.policy(&file.policy)?, lint: file.lint, framework, selection })
     }
 }
 

@@ -17,8 +17,6 @@ mod trigger_cache;
 mod verify;
 pub(crate) mod watch;
 
-use serde_json::json;
-
 use super::runtime::active_run::ActiveRun;
 use super::runtime::journal_writer::JournalWriter;
 use super::runtime::open_run::refuse_open;
@@ -29,7 +27,6 @@ use crate::cluster::journal::{ENCLOSING_RUN_FIELD, Journal, NewRun};
 use crate::config::Settings;
 use crate::engine::runtime::away::kept_out::KeptOut;
 use crate::failure::Failure;
-use crate::plan::files::footprint::RunFootprint;
 use crate::plan::{Method, Plan};
 use crate::report::track::segments;
 use crate::run::pacing::Pacing;
@@ -38,7 +35,7 @@ use context::Context;
 use context::tool_request::ToolRequest;
 pub use lifecycle::balancers::balancers;
 use lifecycle::executor::Executor;
-use lifecycle::{applied_files, footprint, run_and_verify};
+use lifecycle::{applied_files, run_and_verify};
 use nodes::Nodes;
 
 /// Refuses to start (exit 3) while another run is open. The refusal names that run and the command that ends it.
@@ -87,10 +84,6 @@ pub(super) async fn start(
     let run_plan = RunPlan::of(&plan);
     let mut new = NewRun { kind: RunKind::Apply, title: plan.title(), plan: resume::withheld::stored(&plan) };
     pacing.store(&mut new.plan);
-    let footprint = footprint::footprint_before_run(&plan, connector).await;
-    if let Some(footprint) = &footprint {
-        new.plan[RunFootprint::FIELD] = json!(footprint);
-    }
     let pacer = Pacer::new(pacing)?;
     let sender = request.client.as_ref().map(|client| client.node()).or(plan.target_node());
     let (nodes, is_part) = (Nodes::new(connector.clone(), settings, &plan.nodes, sender)?, around.is_some());
@@ -113,7 +106,7 @@ pub(super) async fn start(
                 if !settings.balancers.is_empty() {
                     kept_out = Box::pin(KeptOut::new(connector, settings).names()).await.unwrap_or_default();
                 }
-                JournalWriter::begin_if(connector, settings, new, may_begin).await
+                JournalWriter::begin_if(connector, settings, (new, &plan.files), may_begin).await
             };
             tokio::join!(take_lease, log_in).0?
         }
@@ -125,6 +118,6 @@ pub(super) async fn start(
     }
     let mut executor = Executor::new(Context { request, pacer, ..Context::new(run, &plan, nodes) });
     executor.cx.session.spare = spare;
-    (executor.footprint, executor.returned_nodes) = (footprint, kept_out);
+    executor.returned_nodes = kept_out;
     Ok(run_and_verify(executor, State::fresh(&run_plan), "apply", Vec::new(), signals).await)
 }

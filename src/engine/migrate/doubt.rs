@@ -12,12 +12,9 @@ use crate::endpoint::run_once::{Answer, Doubt};
 use crate::endpoint::{Endpoint, Overwrite, Repetition};
 use crate::engine::Signals;
 use crate::engine::runtime::reporter::Listener;
+use crate::plan::files::pending::{PASS_OVER, RUN_AGAIN};
 use crate::report::run::one_line;
 use crate::sql::without_secrets;
-
-/// The codes of `--accept` for the two answers.
-const RUN_AGAIN: &str = "run-again";
-const SKIP_CODE: &str = "pass-over";
 
 fn explain_doubt(doubt: Doubt) -> &'static str {
     match doubt {
@@ -104,7 +101,7 @@ impl Terms {
     pub(super) fn answer_to(&self, question: &Question) -> Option<Answer> {
         self.for_one(&question.id).chain(self.for_all()).find_map(|code| match code {
             RUN_AGAIN => Some(Answer::RunAgain),
-            SKIP_CODE => Some(Answer::PassOver),
+            PASS_OVER => Some(Answer::PassOver),
             _ => None,
         })
     }
@@ -138,10 +135,10 @@ impl Migration<'_> {
             likely = None;
         }
         let accept = |code: &str| format!("{code}@{}", question.id);
-        let next = likely.map(|answer| accept(if answer == Answer::RunAgain { RUN_AGAIN } else { SKIP_CODE }));
+        let next = likely.map(|answer| accept(if answer == Answer::RunAgain { RUN_AGAIN } else { PASS_OVER }));
         let next = next.map(|answer| self.terms.command_line_accepting(&[answer], &endpoint.seen()));
         let why = "This statement may have run already";
-        let mut error = refusal::in_doubt_error(why, &question, [accept(RUN_AGAIN), accept(SKIP_CODE)], next);
+        let mut error = refusal::in_doubt_error(why, &question, [accept(RUN_AGAIN), accept(PASS_OVER)], next);
         // It is too late for `--forget`, which would also forget what this start has run.
         let run_again = self.terms.again(&endpoint.seen(), &format!(" --accept {}", accept(RUN_AGAIN)));
         if let Some(command) = run_again.filter(|_| *doubt == Doubt::SchemaChanged) {
@@ -160,7 +157,7 @@ impl Migration<'_> {
     ) -> Result<Answer, ClientError> {
         let question = overwrite_question(overwrite);
         self.ask_skip_or_run(&question, sink, signals).await.ok_or_else(|| {
-            let answers = [RUN_AGAIN, SKIP_CODE].map(|code| format!("{code}@{}", question.id));
+            let answers = [RUN_AGAIN, PASS_OVER].map(|code| format!("{code}@{}", question.id));
             refusal::in_doubt_error("This statement may change rows twice", &question, answers, None)
         })
     }

@@ -8,12 +8,10 @@ use super::Migration;
 use super::still_applied::tables_created_after;
 use crate::cluster::journal::RunRow;
 use crate::endpoint::Seen;
-use crate::engine::apply::lifecycle::footprint::refusal_to_resume;
 use crate::engine::runtime::reporter::{Listener, report_without_run};
 use crate::engine::{Signals, Way, take_over};
 use crate::event::Event;
 use crate::failure::Failure;
-use crate::plan::files::footprint::RunFootprint;
 use crate::plan::{Method, Plan};
 use crate::run::{Ending, Outcome, WayOn};
 use crate::server_error;
@@ -28,15 +26,8 @@ impl Migration<'_> {
     ) -> Result<(), Failure> {
         let plan = Plan::deserialize(&run.plan).ok();
         let has_new_table = self.has_table_created_after(plan.as_ref(), &run.started).await?;
-        let has_old_rows = match RunFootprint::stored(&run.summary) {
-            Some(at_the_stop) => refusal_to_resume(&at_the_stop, self.connector).await,
-            None => None,
-        };
-        let (way, how) = match has_old_rows {
-            _ if self.terms.forgets && (has_new_table || has_old_rows.is_some()) => (Way::Back, "aborted"),
-            Some(refusal) => return Err(self.with_next_start(Failure::refused(refusal.message), true)),
-            None => (Way::Forward, "finished"),
-        };
+        let (way, how) =
+            if self.terms.forgets && has_new_table { (Way::Back, "aborted") } else { (Way::Forward, "finished") };
         let text = format!("An earlier start has left run {} half-way. It is {how} first.", run.id);
         report_without_run(Event::Hint { node: None, text }, sink);
         let answers = Vec::from_iter(self.terms.for_all().map(ToOwned::to_owned));

@@ -133,6 +133,8 @@ pub enum Baseline {
     UpTo(usize),
     /// The files that a framework's version table lists.
     VersionTable,
+    /// Nothing runs, and the files from this place on no longer count as a baseline.
+    Undo(usize),
 }
 
 impl Request {

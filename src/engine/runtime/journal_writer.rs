@@ -8,6 +8,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use serde::Deserialize;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use tokio::sync::{Notify, mpsc, oneshot, watch};
@@ -25,7 +26,7 @@ use crate::cluster::lease::{BEAT, DEAD_AFTER, Holder, LeaseRow};
 use crate::cluster::{ClusterError, Connector};
 use crate::config::Settings;
 use crate::failure::{ExitCode, Failure};
-use crate::plan::files::planned::PlannedFile;
+use crate::plan::files::planned::{PlannedFile, PlannedFiles};
 use crate::run::pacing::{Requests, Wait};
 use crate::run::{RunKind, RunState};
 use crate::sql::Values;
@@ -48,12 +49,21 @@ pub struct JournalWriter {
     seq: u64,
     /// The migration files to record when the run ends.
     files: Vec<PlannedFile>,
+    /// The databases whose own tables get these records too.
+    histories: Vec<String>,
     contents: Contents,
     orders: mpsc::Sender<Order>,
     lost: watch::Receiver<Option<String>>,
     heard: watch::Receiver<Heard>,
     /// Wakes the journal task to read pause and stop requests when it is idle.
     look: Arc<Notify>,
+}
+
+fn describe(error: &WriteError) -> String {
+    match error {
+        WriteError::Lost(_) => "Another run has taken the lease.".to_owned(),
+        WriteError::Cluster(error) => error.to_string(),
+    }
 }
 
 /// What a run's records may hold of the user's data.
@@ -112,6 +122,7 @@ enum Order {
         /// The number and the body of the last entry.
         last: Option<(u64, Value)>,
         files: Vec<PlannedFile>,
+        histories: Vec<String>,
         removes_values: bool,
         done: oneshot::Sender<Result<(), WriteError>>,
     },
@@ -187,14 +198,14 @@ impl JournalWriter {
     /// # Errors
     /// When another run holds the lease or is open (exit 3), or when the journal cannot be used (exit 4).
     pub async fn begin(connector: &Connector, settings: &Settings, new: NewRun) -> Result<Self, Failure> {
-        Self::begin_if(connector, settings, new, async |_| Ok(())).await
+        Self::begin_if(connector, settings, (new, &PlannedFiles::default()), async |_| Ok(())).await
     }
 
     /// Like [`JournalWriter::begin`], but only if `may_begin` passes. No other run can come between that check and this run.
     pub(crate) async fn begin_if(
         connector: &Connector,
         settings: &Settings,
-        new: NewRun,
+        (new, files): (NewRun, &PlannedFiles),
         may_begin: impl AsyncFn(&mut Journal) -> Result<(), Failure>,
     ) -> Result<Self, Failure> {
         let mut journal = Journal::new(connector.clone(), &settings.journal.database);
@@ -226,7 +237,23 @@ impl JournalWriter {
             may_begin(&mut journal).await?;
             match journal.take(&run, Some(&new), &seen).await? {
                 Taken::Ours(token) => {
-                    return Ok(Self::start(journal, run, token, 0, Contents::of(new.kind, &new.plan, false)));
+                    let histories = Box::pin(journal.begin_histories((token, &run), files, is_change)).await;
+                    let contents = Contents::of(new.kind, &new.plan, false);
+                    let mut writer = Self::start(journal, run, token, 0, contents);
+                    return match histories {
+                        Ok(histories) => Ok(Self { histories, ..writer }),
+                        Err(error) => {
+                            let text = format!(
+                                "The files could not be noted in their database. {} Nothing was changed.",
+                                describe(&error)
+                            );
+                            // If that fails the lease times out by itself, and `abort` closes the run.
+                            let _ = writer
+                                .finish(RunState::Unobservable, &json!({ "outcome": "unobservable", "text": text }))
+                                .await;
+                            Err(Failure::unobservable(text))
+                        }
+                    };
                 }
                 // The paused run's heartbeat changed the lease row since it was read. Try again.
                 Taken::Held(lease) if passes && lease.can_be_overtaken() => {}
@@ -260,8 +287,19 @@ impl JournalWriter {
                     // Read the last entry only now: until we held the lease, somebody else could write.
                     let last = journal.last_entry(&run.id).await?;
                     let seq = last.as_ref().map_or(0, |entry| entry.seq);
+                    let files = PlannedFiles::deserialize(&run.plan).unwrap_or_default();
+                    // A drained node must come back whatever becomes of this. The files then stay in doubt, and the next run asks.
+                    let histories = Box::pin(journal.begin_histories((token, &run.id), &files, true))
+                        .await
+                        .unwrap_or_else(|error| {
+                            tracing::warn!(
+                                "The files of this run will not be recorded in their database. {}",
+                                describe(&error)
+                            );
+                            Vec::new()
+                        });
                     let writer = Self::start(journal, run.id.clone(), token, seq, Contents::of(kind, &run.plan, true));
-                    return Ok(Some((writer, FoundRun { run, last })));
+                    return Ok(Some((Self { histories, ..writer }, FoundRun { run, last })));
                 }
                 Taken::Held(lease) => return Err(lease_held_refusal(&mut journal, &lease).await),
                 Taken::Moved => {}
@@ -292,7 +330,20 @@ impl JournalWriter {
         let (loss, lost) = watch::channel(None);
         let (heard, look) = (journal.requests(), Arc::default());
         tokio::spawn(run_journal_task(journal, (run.clone(), token), inbox, Arc::clone(&look), loss));
-        Self { run, around: None, database, token, seq, files: Vec::new(), contents, orders, lost, heard, look }
+        Self {
+            run,
+            around: None,
+            database,
+            token,
+            seq,
+            files: Vec::new(),
+            histories: Vec::new(),
+            contents,
+            orders,
+            lost,
+            heard,
+            look,
+        }
     }
 
     /// Begins a run nested in this one. This process keeps the lease when the inner run ends.
@@ -307,6 +358,7 @@ impl JournalWriter {
             token: self.token,
             seq: 0,
             files: Vec::new(),
+            histories: Vec::new(),
             contents,
             orders: self.orders.clone(),
             lost: self.lost.clone(),
@@ -411,8 +463,19 @@ impl JournalWriter {
         let (run, around, summary) = (self.run.clone(), self.around.clone(), summary.clone());
         let last = last.map(|body| (self.seq, body));
         let (files, removes_values) = (std::mem::take(&mut self.files), self.contents.are_removed_at(state));
-        self.send_write_order(|done| Order::Finish { run, around, state, summary, last, files, removes_values, done })
-            .await
+        let histories = if RunState::OPEN.contains(&state) { Vec::new() } else { self.histories.clone() };
+        self.send_write_order(|done| Order::Finish {
+            run,
+            around,
+            state,
+            summary,
+            last,
+            files,
+            histories,
+            removes_values,
+            done,
+        })
+        .await
     }
 
     /// Closes a run that a person has ended by hand.
@@ -573,10 +636,13 @@ async fn run_journal_task(
                     }
                     (outcome, done)
                 }
-                Some(Order::Finish { run, around: None, state, summary, last, files, removes_values, done }) => {
-                    last.iter().for_each(|(seq, body)| journal.write_with_next(token, &run, *seq, "end", body));
-                    journal.record_with_next(token, &run, &files);
-                    let outcome = journal.finish(token, &run, None, state, &summary).await;
+                Some(Order::Finish { run, around: None, state, summary, last, files, histories, removes_values, done }) => {
+                    let outcome = Box::pin(async {
+                        last.iter().for_each(|(seq, body)| journal.write_with_next(token, &run, *seq, "end", body));
+                        journal.close_histories((token, &run), &histories, &files, state).await?;
+                        journal.record_with_next(token, &run, &files);
+                        journal.finish(token, &run, None, state, &summary).await
+                    }).await;
                     if let Some((of, recorder)) = &recorder {
                         let _ = timeout(FINAL_PROGRESS_TIMEOUT, recorder.write(&mut journal, of, &mut part, true)).await;
                     }

@@ -200,7 +200,13 @@ pub(crate) fn plain_sql<'a>(text: &'a str, cuts: &[Cut], blank: &[Range<usize>])
 
 fn write_delimiters(bytes: &mut [u8], cuts: &[Cut]) {
     let mut in_force = ";";
-    for (line, delimiter) in cuts {
+    for (at, (line, delimiter)) in cuts.iter().enumerate() {
+        let mut delimiter = delimiter.as_str();
+        if delimiter == "/" {
+            let end = cuts.get(at + 1).map_or(bytes.len(), |(next, _)| next.start);
+            end_statements_at_slashes(&mut bytes[line.end..end]);
+            delimiter = ";";
+        }
         let place = &mut bytes[line.clone()];
         place.fill(b' ');
         let change = format!("{in_force} DELIMITER {delimiter}");
@@ -212,6 +218,21 @@ fn write_delimiters(bytes: &mut [u8], cuts: &[Cut]) {
         }
         if changes {
             in_force = delimiter;
+        }
+    }
+}
+
+/// Writes `;` for each slash that is no division: it begins a line, has a line to itself, or ends the section.
+fn end_statements_at_slashes(section: &mut [u8]) {
+    let text = String::from_utf8_lossy(section).into_owned();
+    let tokens = sql::tokens(&text, Dialect::new(sql::ServerVersion::new(11, 8, 99)));
+    for slash in tokens.iter().filter(|token| token.is_punct(b'/')) {
+        let at = slash.span.range().start;
+        let before = text[..at].rsplit('\n').next().unwrap_or_default();
+        let after = text[at + 1..].lines().next().unwrap_or_default();
+        let is_alone = before.trim().is_empty() && after.trim().is_empty();
+        if before.is_empty() || is_alone || tokens.last().is_some_and(|last| last.span == slash.span) {
+            section[at] = b';';
         }
     }
 }

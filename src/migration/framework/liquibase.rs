@@ -99,6 +99,13 @@ impl Changeset {
             "enddelimiter" | "rollbackenddelimiter" if value.is_empty() => {}
             "enddelimiter" => self.delimiter = Some(delimiter()?),
             "rollbackenddelimiter" => self.rollback_delimiter = Some(delimiter()?),
+            "failonerror" if !switch()? => {
+                let why = format!(
+                    "This changeset has `{word}`, and a run goes past no error. Remove that if the changeset must succeed, \
+                     or let Liquibase run it: `schema migrate -- liquibase update`."
+                );
+                return Err((Cause::Condition, why));
+            }
             "splitstatements" | "rollbacksplitstatements" | "stripcomments" | "runintransaction" | "failonerror" => {
                 switch()?;
             }
@@ -313,6 +320,8 @@ mod tests {
             (" a:1 endDelimiter:|", false, Some("|"), false, None),
             (" a:1 endDelimiter:GO", false, None, false, Some(Cause::Condition)),
             (" a:1 context:\"test or dev\"", false, None, false, Some(Cause::Condition)),
+            (" a:1 failOnError:false", false, None, false, Some(Cause::Condition)),
+            (" a:1 failOnError:true", false, None, false, None),
             (" a:1 ignore: true", false, None, false, Some(Cause::Text)),
             (" a:1 dbms:mysql, mariadb", false, None, false, Some(Cause::Text)),
             (" a:1 runOrder:last", false, None, false, Some(Cause::Text)),

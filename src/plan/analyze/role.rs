@@ -68,6 +68,7 @@ pub fn role(statement: &Statement, text: &str, dialect: Dialect) -> StatementRol
                     .or_else(|| refuse_set_values(assignments, text, dialect)),
             )
             .unwrap_or(StatementRole::Session),
+            (Kind::Set, _) if sets_session_isolation(text, dialect) => StatementRole::Session,
             (Kind::Set, _) => StatementRole::Unsupported(setting_refused(
                 "This SET may affect schema changes in an unknown way. Leave it out, or write each setting in a SET of \
                  its own.",
@@ -231,6 +232,9 @@ fn refuse_writing_query(text: &str, dialect: Dialect) -> Option<Reason> {
         let name = token.unquoted(text, dialect).to_lowercase();
         let known = Function::OneValue.applies_to(&name)
             || NON_FUNCTION_WORDS.contains(&name.as_str())
+            // With an argument, LAST_INSERT_ID sets the value that later statements read.
+            || Function::ReadsOnly.applies_to(&name)
+                && (name != "last_insert_id" || tokens.get(at + 2).is_some_and(|next| next.is_punct(b')')))
             || Function::Harmless.applies_to(&name);
         if calls && !known {
             return refuse(format!(
@@ -239,6 +243,13 @@ fn refuse_writing_query(text: &str, dialect: Dialect) -> Option<Reason> {
         }
     }
     None
+}
+
+/// Whether this is `SET SESSION TRANSACTION ISOLATION LEVEL`, and nothing more.
+pub(super) fn sets_session_isolation(text: &str, dialect: Dialect) -> bool {
+    const WORDS: [&str; 5] = ["SET", "SESSION", "TRANSACTION", "ISOLATION", "LEVEL"];
+    let tokens = sql::tokens(text, dialect);
+    (6..=7).contains(&tokens.len()) && tokens.iter().zip(WORDS).all(|(token, word)| token.is_word(text, word))
 }
 
 fn setting_refused(text: impl Into<String>) -> Reason {

@@ -6,12 +6,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::autocommit::{Autocommit, assignments};
+use super::role::sets_session_isolation;
 use crate::ddl::Reason;
 use crate::ddl::ast::{Assignment, Kind, Scope, Statement};
 use crate::dml::SessionUse;
 use crate::plan::SessionStep;
 use crate::reason_code::ReasonCode;
-use crate::sql::{Dialect, Lexer, TokenKind};
+use crate::sql::{Dialect, Lexer, Token, TokenKind, tokens};
 
 /// The settings and variables at one point of a migration.
 #[derive(Clone, Debug, Default)]
@@ -44,6 +45,26 @@ fn simple_assignment(tree: &Statement, text: &str) -> Option<Copied> {
     let is_alone = !matches!(one.name.as_str(), "names" | "character_set_connection");
     let sign = if one.scope == Scope::User { "@" } else { "@@" };
     (is_plain && is_alone).then(|| (format!("{sign}{}", one.name), value))
+}
+
+/// Whether this is a CREATE TABLE that reads its letters as UTF-8 under SET NAMES binary: in names and comments, and in any literal
+/// if the table and its columns are in UTF-8.
+fn takes_bytes_as_utf8(text: &str, dialect: Dialect) -> bool {
+    let mut all = tokens(text, dialect);
+    all.retain(|token| !token.is_punct(b'='));
+    let names_charset = |pair: &&[Token]| pair[0].is_any(text, &["CHARSET", "SET", "COLLATE"]) && pair[1].is_name();
+    let options = &all[all.iter().rposition(|token| token.is_punct(b')')).unwrap_or_default()..];
+    let is_all_utf8 = options.windows(2).any(|pair| names_charset(&pair))
+        && all.windows(2).filter(names_charset).all(|pair| {
+            pair[1].is_any(text, &["NULL", "DEFAULT"]) || pair[1].text(text).to_lowercase().starts_with("utf8")
+        });
+    let is_value = |pair: &[Token]| {
+        pair[1].kind == TokenKind::String && !pair[1].text(text).is_ascii() && !pair[0].is_word(text, "COMMENT")
+    };
+    // In an expression, such a literal would be compared as bytes.
+    let has_expression = all.iter().any(|token| token.is_any(text, &["AS", "CHECK"]));
+    crate::ddl::parse(text, dialect).kind == Kind::CreateTable
+        && (is_all_utf8 && !has_expression || !all.windows(2).any(is_value))
 }
 
 /// Whether running these SETs twice leaves the same values as running them once.
@@ -79,6 +100,7 @@ impl SessionState {
         let widest = match charset {
             "utf8mb4" => return None,
             "utf8" | "utf8mb3" => 3,
+            "binary" if takes_bytes_as_utf8(text, dialect) => 3,
             _ => 1,
         };
         let mut read = Lexer::new(text, dialect).filter(|token| token.kind != TokenKind::Comment);
@@ -100,8 +122,10 @@ impl SessionState {
     ) -> SessionStep {
         let uses = SessionUse::of(text, dialect);
         let constant = self.is_constant(tree, &uses);
+        let sets_isolation = sets_session_isolation(text, dialect);
+        self.sets_isolation |= sets_isolation;
         if constant {
-            let only_variables = assignments(tree).iter().all(|one| one.scope == Scope::User);
+            let only_variables = !sets_isolation && assignments(tree).iter().all(|one| one.scope == Scope::User);
             self.settings_read_variables |= !only_variables && !uses.reads.is_empty();
             self.constant.push((text.to_owned(), only_variables));
             self.copies.push(simple_assignment(tree, text));

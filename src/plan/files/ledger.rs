@@ -1,4 +1,4 @@
-//! Which migration files a database has applied, according to the journal.
+//! Which migration files a database has applied, according to its records.
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,6 +11,8 @@ use crate::migration::{CHANGESET_MARK, FileId, Rank};
 pub(crate) struct Record {
     pub(crate) id: FileId,
     pub(crate) state: FileState,
+    /// The database is a copy from the middle of the run, so the file may have run whole, in part or not at all.
+    pub(crate) is_begun: bool,
     pub(crate) in_folder: bool,
     pub(crate) run: String,
     /// When the record was written, in UTC.
@@ -19,47 +21,74 @@ pub(crate) struct Record {
     pub(crate) applied: Option<Vec<String>>,
 }
 
+impl Record {
+    pub(crate) fn rank(&self) -> Rank {
+        Rank::of_named(&self.id.name, self.in_folder)
+    }
+}
+
+/// Where the records of a database come from.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Origin {
+    /// The database has never had a table of applied files.
+    #[default]
+    Journal,
+    OwnTable,
+    /// The journal has written that table, and the database lacks it. So it may lack any of these files.
+    LostTable,
+}
+
 /// The records of one database that still hold.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Ledger {
     /// By name, oldest first.
     records: BTreeMap<String, Vec<Record>>,
-    /// The runs that have added records, oldest first.
-    runs: Vec<String>,
-    /// The files that a restore has undone, with their last records.
-    forgotten: Vec<Record>,
+    /// The names that have got a record of a partly applied file.
+    partial: BTreeSet<String>,
+    pub(crate) origin: Origin,
+    /// The files that are looked up were named by themselves, so their paths may begin higher up than those of the records.
+    pub(crate) is_for_named_files: bool,
 }
 
 impl Ledger {
     pub(crate) fn add(&mut self, record: Record) {
-        if self.runs.last() != Some(&record.run) {
-            self.runs.push(record.run.clone());
+        // The rest of a file may have run under another spelling of its path.
+        let is_continued =
+            |name: &String| *name != record.id.name && !record.in_folder && same_name(name, &record.id.name);
+        for name in self.partial.extract_if(.., is_continued) {
+            self.records.remove(&name);
         }
         if matches!(record.state, FileState::Undone | FileState::Partial) {
-            let rank = Rank::of(&record.id.name);
+            let rank = record.rank();
             // Running a separate down-migration file changes the record of the up file with the same version.
-            let is_meant = |name: &str| {
+            let is_meant = |name: &str, records: &[Record]| {
                 let changelog = name.split_once(CHANGESET_MARK).map_or(name, |(file, _)| file);
                 same_name(name, &record.id.name)
                     || record.state == FileState::Undone && same_name(changelog, &record.id.name)
-                    || rank.is_down && rank.compare(&Rank::of(name)) == Some(Ordering::Equal)
+                    || rank.is_down && records.iter().any(|up| rank.compare(&up.rank()) == Some(Ordering::Equal))
             };
             if record.state == FileState::Undone {
-                return self.records.retain(|name, _| !is_meant(name));
+                return self.records.retain(|name, records| !is_meant(name, records));
             }
             if rank.is_down {
-                for (_, records) in self.records.iter_mut().filter(|(name, _)| is_meant(name)) {
+                for (_, records) in self.records.iter_mut().filter(|(name, records)| is_meant(name, records)) {
                     records.extend(records.last().map(|up| Record { id: up.id.clone(), ..record.clone() }));
                 }
                 return;
             }
+            self.partial.insert(record.id.name.clone());
+        } else {
+            self.partial.remove(&record.id.name);
         }
         self.records.entry(record.id.name.clone()).or_default().push(record);
     }
 
-    /// The newest record of that name.
+    /// The newest record of that name, or else of another spelling of that path.
     pub(crate) fn named(&self, name: &str) -> Option<&Record> {
-        self.records.get(name)?.last()
+        let may_be_it =
+            |record: &&Record| self.is_for_named_files || !record.in_folder && record.id.name.len() > name.len();
+        let respelled = || self.newest().filter(may_be_it).find(|record| same_name(&record.id.name, name));
+        self.records.get(name).and_then(|records| records.last()).or_else(respelled)
     }
 
     /// For a partly applied file that can be resumed: the run's id, and the digests of the statements that have run.
@@ -73,7 +102,7 @@ impl Ledger {
         self.records
             .values_mut()
             .filter_map(|records| records.last_mut())
-            .filter(|record| record.state == FileState::Partial)
+            .filter(|record| record.state == FileState::Partial && !record.is_begun)
     }
 
     /// The newest record of each name.
@@ -81,36 +110,18 @@ impl Ledger {
         self.records.values().filter_map(|records| records.last())
     }
 
-    /// The runs that have written the records, newest first.
-    pub(crate) fn runs(&self) -> Vec<String> {
-        let left = BTreeSet::from_iter(self.records.values().flatten().map(|record| &record.run));
-        self.runs.iter().rev().filter(|run| left.contains(run)).cloned().collect()
-    }
-
-    pub(crate) fn has_folder_run(&self, run: &str) -> bool {
-        self.records.values().flatten().any(|record| record.in_folder && record.run == run)
-    }
-
-    /// Removes the records of these runs. Returns one for each file that has none left.
-    pub(crate) fn forget(&mut self, runs: &[String]) -> &[Record] {
-        let forgotten = &mut self.forgotten;
+    /// Removes the records of a run that a restore has undone.
+    pub(crate) fn forget(&mut self, run: &str) {
         self.records.retain(|_, records| {
-            let newest = records.extract_if(.., |record| runs.contains(&record.run)).last();
-            forgotten.extend(newest.filter(|_| records.is_empty()));
+            records.retain(|record| record.run != run);
             !records.is_empty()
         });
-        forgotten
     }
 
-    /// Whether a restore has undone files of a folder, which had all really run. The database is then as it was before them.
-    pub(crate) fn is_set_back_to_a_known_file(&self) -> bool {
-        self.forgotten.iter().any(|record| record.in_folder)
-            && self.forgotten.iter().all(|record| record.state != FileState::Baseline)
-    }
-
-    /// Whether a restore has undone the run that recorded this file as a baseline.
-    pub(crate) fn was_baseline(&self, name: &str) -> bool {
-        self.forgotten.iter().any(|record| record.state == FileState::Baseline && record.id.name == name)
+    /// A record with this file's checksum and file name, in another folder. It may be of the same file in another checkout.
+    pub(crate) fn find_namesake(&self, id: &FileId) -> Option<&Record> {
+        self.newest()
+            .find(|record| record.id.checksum == id.checksum && file_name(&record.id.name) == file_name(&id.name))
     }
 
     /// The newest record with this file's checksum and name, ignoring leading folders. The checksum matters because names such as
@@ -122,9 +133,36 @@ impl Ledger {
     }
 }
 
-/// Whether two file names are equal, ignoring leading folders on one of them.
-pub(super) fn same_name(one: &str, other: &str) -> bool {
+/// Whether two paths name one file: they are equal but for leading folders on one of them. Or one lies outside the working folder,
+/// as in another checkout, and both have the same versioned name under the same release.
+pub(crate) fn same_name(one: &str, other: &str) -> bool {
     let ends =
         |long: &str, short: &str| long.strip_suffix(short).is_some_and(|rest| rest.is_empty() || rest.ends_with('/'));
-    ends(one, other) || ends(other, one)
+    let is_elsewhere = (one.starts_with('/') || other.starts_with('/')) && file_name(one) == file_name(other);
+    ends(one, other) || ends(other, one) || is_elsewhere && Rank::is_one_migration(one, other)
+}
+
+/// The last part of a path, with its changeset.
+fn file_name(name: &str) -> &str {
+    let path = name.split_once(CHANGESET_MARK).map_or(name, |(file, _)| file);
+    &name[path.rfind('/').map_or(0, |at| at + 1)..]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn files_are_told_apart_by_their_whole_path() {
+        for (one, other, is_same) in [
+            ("db/V2__bonus.sql", "V2__bonus.sql", true),
+            ("1.1/mysql/data.sql", "1.2/mysql/data.sql", false),
+            ("/srv/1.1/mysql/01_data.sql", "/srv/1.2/mysql/01_data.sql", false),
+            ("billing/V1__init.sql", "shop/V1__init.sql", false),
+            ("/tmp/monday/V2__bonus.sql", "/tmp/friday/V2__bonus.sql", true),
+            ("/srv/billing/data.sql", "/srv/shop/data.sql", false),
+        ] {
+            assert_eq!(same_name(one, other), is_same, "{one} {other}");
+        }
+    }
 }

@@ -20,6 +20,10 @@ pub(crate) const PARTLY_APPLIED: &str = "partly-applied";
 pub(crate) const START_OVER: &str = "start-over";
 /// Accepting this code runs all files of a folder in a database that has tables, but no record of that folder.
 pub(crate) const NONE_APPLIED: &str = "none-applied";
+/// Accepting this code runs a file, or a tool's statement, that has run before or may have.
+pub(crate) const RUN_AGAIN: &str = "run-again";
+/// Accepting this code takes it as applied.
+pub(crate) const PASS_OVER: &str = "pass-over";
 /// The check that names a file which has run before.
 pub(crate) const APPLIED_BEFORE: &str = "applied-before";
 
@@ -31,16 +35,13 @@ pub(crate) struct Candidate<'a> {
     pub(crate) id: &'a FileId,
     pub(crate) rank: Rank,
     pub(crate) changeset: Option<&'a Changeset>,
+    pub(crate) runs_always: bool,
 }
 
 impl Candidate<'_> {
     /// Whether the file runs again after an edit.
     pub(crate) fn repeats(&self) -> bool {
         self.rank.repeats || self.changeset.is_some_and(|it| it.runs_on_change || it.runs_always)
-    }
-
-    fn runs_always(&self) -> bool {
-        self.changeset.is_some_and(|it| it.runs_always)
     }
 }
 
@@ -75,7 +76,7 @@ impl<'l> Matched<'l> {
         let names: HashSet<String> =
             files.iter().flat_map(|file| [Some(file.id.name.clone()), changelog(&file.id.name)]).flatten().collect();
         let absent = ledger.newest().filter(|record| !names.contains(&record.id.name));
-        let absent: Vec<(&Record, Rank)> = absent.map(|record| (record, Rank::of(&record.id.name))).collect();
+        let absent: Vec<(&Record, Rank)> = absent.map(|record| (record, record.rank())).collect();
         let records = Vec::from_iter(
             files.iter().map(|file| ledger.named(&file.id.name).or_else(|| record_before_rename(file, &absent))),
         );
@@ -126,17 +127,21 @@ impl Target<'_> {
             return self.start_over(files, taken);
         }
         let matched = Matched::of(files, self.ledger, taken.files.is_empty());
-        let last = (0..files.len())
-            .rfind(|at| (matched.records[*at].is_some() || taken.files.contains(at)) && !files[*at].rank.repeats);
+        let last = (0..files.len()).rfind(|at| {
+            (matched.records[*at].is_some() || taken.files.contains(at))
+                && files[*at].rank.has_version()
+                && !files[*at].rank.repeats
+        });
         let last_of_folder = last.filter(|last| matched.records[*last].is_some_and(|record| record.in_folder));
         let mut planned = Vec::new();
         for (at, (file, record)) in files.iter().zip(&matched.records).enumerate() {
             let (is_there, is_named) = (taken.files.contains(&at), taken.named == Some(at));
             let runs = match record {
                 Some(record) if record.state == FileState::Partial => {
-                    !is_named && self.check_partly_applied(file, record).map(|()| true)?
+                    !(is_named || record.is_begun && is_there)
+                        && self.check_partly_applied(file, record).map(|()| true)?
                 }
-                Some(record) if record.id.checksum == file.id.checksum && !file.runs_always() => continue,
+                Some(record) if record.id.checksum == file.id.checksum && !file.runs_always => continue,
                 Some(_) if file.repeats() => true,
                 Some(record) => self.check_edited(file, record).map(|()| false)?,
                 None if !is_there && matched.is_never_to_run(at, file) => continue,
@@ -171,6 +176,13 @@ impl Target<'_> {
         Ok(planned)
     }
 
+    /// The records that take back the baseline of the files from the one at `first` on.
+    pub(crate) fn undo_baseline(&self, files: &[Candidate<'_>], first: usize) -> Vec<PlannedFile> {
+        let records = Matched::of(files, self.ledger, false).records.into_iter().skip(first).flatten();
+        let baselines = records.filter(|record| record.state == FileState::Baseline);
+        baselines.map(|record| PlannedFile::new(self.database, &record.id, true, FileState::Undone)).collect()
+    }
+
     /// Whether the journal, or else the user, says which of the files the database has. Records of other files do not.
     pub(crate) fn knows_position(&self, files: &[Candidate<'_>]) -> bool {
         let matched = Matched::of(files, self.ledger, false);
@@ -182,7 +194,6 @@ impl Target<'_> {
             || matched.records.iter().flatten().any(|record| record.in_folder)
             || files.iter().any(replaces_applied)
             || are_all_newer_than_applied(files, &matched.absent)
-            || self.ledger.is_set_back_to_a_known_file()
             || self.accepted.iter().any(|code| code == NONE_APPLIED)
     }
 
@@ -198,14 +209,14 @@ impl Target<'_> {
             Some(record) if record.state == FileState::Partial => {
                 self.check_partly_applied(file, record).map(|()| true)
             }
-            Some(record) if record.id.checksum == file.id.checksum => Ok(file.runs_always()),
+            Some(record) if record.id.checksum == file.id.checksum => Ok(file.runs_always),
             Some(_) if file.changeset.is_some() && file.repeats() => Ok(true),
             Some(record) => self.check_edited(file, record).map(|()| false),
         }
     }
 
     fn start_over(&self, files: &[Candidate<'_>], taken: &Taken) -> Result<Vec<PlannedFile>, Failure> {
-        let text = format!("The journal has files as applied to `{}`, and that has no table.", self.database);
+        let text = format!("Files are recorded as applied to `{}`, and that has no table.", self.database);
         self.refuse_unless_accepted(START_OVER, &text, "runs all files again")?;
         let undo = |record: &Record| PlannedFile::new(self.database, &record.id, record.in_folder, FileState::Undone);
         let anew = Target { ledger: &Ledger::default(), ..*self }.pending_files_of_folder(files, taken, false)?;
@@ -216,10 +227,15 @@ impl Target<'_> {
         if record.applied.is_some() {
             return Ok(());
         }
-        let text = format!(
-            "Run {} has applied only a part of `{}` to `{}`. `schema history {}` shows which.",
-            record.run, file.path, self.database, record.run
-        );
+        let (run, path, database) = (&record.run, file.path, self.database);
+        let text = match record.is_begun {
+            true => format!(
+                "`{database}` is a copy from the middle of run {run}, so it is unknown how much of `{path}` it has."
+            ),
+            false => format!(
+                "Run {run} has applied only a part of `{path}` to `{database}`. `schema history {run}` shows which."
+            ),
+        };
         let by_hand =
             format!("If you have applied the rest by hand, `--baseline {}` records it.", shell_word(file.path));
         self.refuse_unless_accepted(PARTLY_APPLIED, &text, "runs it from its beginning")
@@ -308,6 +324,7 @@ mod tests {
             ledger.add(Record {
                 id: id(file),
                 state: serde_json::from_value(state.replace("alone", "applied").into()).unwrap(),
+                is_begun: false,
                 in_folder: state != "alone",
                 run: "7".into(),
                 at: "noon".into(),
@@ -315,8 +332,10 @@ mod tests {
             });
         }
         let ids: Vec<FileId> = folder.split_whitespace().map(id).collect();
-        let files: Vec<Candidate<'_>> =
-            ids.iter().map(|id| Candidate { path: &id.name, id, rank: Rank::of(&id.name), changeset: None }).collect();
+        let files: Vec<Candidate<'_>> = ids
+            .iter()
+            .map(|id| Candidate { path: &id.name, id, rank: Rank::of(&id.name), changeset: None, runs_always: false })
+            .collect();
         let accepted: Vec<String> = options.split_whitespace().map(ToOwned::to_owned).collect();
         let baseline = ids.iter().position(|id| accepted.contains(&id.name));
         let target = Target { database: "shop", ledger: &ledger, accepted: &accepted };

@@ -1,5 +1,7 @@
 //! What a plan says of its files.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use crate::migration::FileId;
@@ -16,6 +18,25 @@ pub struct PlannedFiles {
     /// The id of an open run that failed in one of these files. It is closed before the corrected file resumes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mends: Option<String>,
+    /// Files that are named by themselves must run only once, so their databases get a table of applied files as for a folder.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keeps_history: bool,
+    /// The databases whose records are still only in the journal, and move into that table.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unmoved: Vec<String>,
+}
+
+impl PlannedFiles {
+    /// The databases whose records the run adds to.
+    pub(crate) fn databases(&self) -> BTreeSet<&str> {
+        let all = self.all.iter().map(|file| &file.database).chain(&self.unmoved);
+        all.map(String::as_str).filter(|name| !name.is_empty()).collect()
+    }
+
+    /// Whether these databases get a table of applied files where they lack one.
+    pub(crate) fn needs_history(&self) -> bool {
+        self.keeps_history || !self.unmoved.is_empty() || self.all.iter().any(|file| file.in_folder)
+    }
 }
 
 /// A migration file and its state in one database, as the journal will record them.

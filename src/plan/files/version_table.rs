@@ -90,7 +90,13 @@ mod tests {
 
     fn listed(names: &[&str], keys: &[&str]) -> Result<Vec<usize>, String> {
         let ids = Vec::from_iter(names.iter().map(|name| FileId { name: (*name).to_owned(), checksum: String::new() }));
-        let files = ids.iter().map(|id| Candidate { path: &id.name, id, rank: Rank::of(&id.name), changeset: None });
+        let files = ids.iter().map(|id| Candidate {
+            path: &id.name,
+            id,
+            rank: Rank::of(&id.name),
+            changeset: None,
+            runs_always: false,
+        });
         let rows = Vec::from_iter(keys.iter().map(|key| ((*key).to_owned(), "applied".to_owned())));
         listed_files(&rows, &Vec::from_iter(files)).map(Vec::from_iter)
     }

@@ -123,9 +123,8 @@ impl Cursor<'_> {
 
     fn step(&mut self, block: &mut Block) -> Result<(), Span> {
         /// What is not followed.
-        const UNSUPPORTED_KEYWORDS: &[&str] = &[
-            "CASE", "CLOSE", "FETCH", "FOR", "GET", "ITERATE", "LOOP", "OPEN", "REPEAT", "RESIGNAL", "RETURN", "SIGNAL",
-        ];
+        const UNSUPPORTED_KEYWORDS: &[&str] =
+            &["CASE", "CLOSE", "FETCH", "FOR", "GET", "ITERATE", "LOOP", "OPEN", "REPEAT", "RESIGNAL", "RETURN"];
         let (begins, mut label) = (self.mark(), String::new());
         if self.punct_at(1, b':') && !self.punct_at(2, b'=') {
             label = self.label();

@@ -14,6 +14,7 @@ use crate::engine::runtime::pacer;
 use crate::engine::{self, Signals};
 use crate::failure::{ExitCode, Failure};
 use crate::plan::Plan;
+use crate::plan::files::planned::FileState;
 use crate::report;
 use crate::run::Ending;
 use crate::run::pacing::Pacing;
@@ -155,6 +156,12 @@ impl<'a> Input<'a> {
     /// For a plan whose files are a baseline, or hold only comments. Returns what to say.
     async fn only_record(&self, plan: &Plan, connector: &Connector) -> Result<&'static str, Failure> {
         if plan.files.all.is_empty() {
+            // A deploy with nothing to do must not fail for that. The next run moves the records too.
+            if !self.args.run.dry_run
+                && let Err(failure) = engine::record_files(&plan.files, connector, &self.settings).await
+            {
+                tracing::warn!("The records of applied files are still only in the journal. {}", failure.message);
+            }
             return Ok(report::files::NOTHING_PENDING);
         }
         let (run, page) = (&self.args.run, report::plan::human(plan, &[], self.global.detail(), screen::of_stdout()));
@@ -167,7 +174,10 @@ impl<'a> Input<'a> {
         run.consent.ask_non_destructive(&page, &connector.cluster_name().await, "Record this")?;
         engine::close_corrected(&plan.files, connector, &self.settings).await?;
         engine::record_files(&plan.files, connector, &self.settings).await?;
-        Ok("The files are recorded as applied. No statement was to be run.")
+        Ok(match plan.files.all.iter().all(|file| file.state == FileState::Undone) {
+            true => "The baseline is taken back. No statement was run.",
+            false => "The files are recorded as applied. No statement was to be run.",
+        })
     }
 
     /// Whether the run has refused a table that grew while it waited. The migration is then planned anew, once.

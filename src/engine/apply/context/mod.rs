@@ -11,7 +11,6 @@ pub(crate) mod timings;
 pub(crate) mod tool_request;
 pub(crate) mod warning;
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::nodes::Nodes;
@@ -57,8 +56,6 @@ pub(crate) struct Context<'a> {
     /// A statement was held back because its table has grown too large for TOI.
     pub(crate) outgrown: bool,
     pub(crate) copy: CopyState,
-    /// The numbers of the row changes that have changed no row.
-    pub(crate) idle_row_changes: BTreeSet<usize>,
 }
 
 impl<'a> Context<'a> {
@@ -89,7 +86,6 @@ impl<'a> Context<'a> {
             timings: Timings::default(),
             aborts: AbortCounter::default(),
             outgrown: false,
-            idle_row_changes: BTreeSet::new(),
             copy: CopyState::default(),
         }
     }

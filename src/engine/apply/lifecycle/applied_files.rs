@@ -4,13 +4,17 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::cluster::Connector;
-use crate::cluster::journal::{Journal, NewRun};
+use crate::cluster::journal::{Journal, NewRun, RunRow};
 use crate::config::Settings;
 use crate::engine::planner::Request;
 use crate::engine::runtime::journal_writer::JournalWriter;
+use crate::engine::runtime::past_runs::restored_since;
 use crate::failure::{ExitCode, Failure};
 use crate::plan::Plan;
-use crate::plan::files::planned::{PlannedFile, PlannedFiles};
+use crate::plan::files::HISTORY_TABLE;
+use crate::plan::files::ledger::same_name;
+use crate::plan::files::pending::PASS_OVER;
+use crate::plan::files::planned::{FileState, PlannedFile, PlannedFiles};
 use crate::plan::files::progress::{Reached, records};
 use crate::run::{Outcome, RunKind, RunState, State};
 
@@ -19,22 +23,53 @@ const BOOKKEEPING_ROWS: usize = 4;
 
 /// Refuses the run if its file records exceed `wsrep_max_ws_rows`, or if another run has applied one of the files since planning.
 pub(crate) async fn may_begin(journal: &mut Journal, files: &PlannedFiles) -> Result<(), Failure> {
-    if files.all.is_empty() {
+    if files.all.is_empty() && files.unmoved.is_empty() {
         return Ok(());
     }
-    let rows = (files.all.len() + BOOKKEEPING_ROWS) as u64;
+    // A database's own table loses one row and gets one for each file.
+    let rows = (files.all.len() * if files.needs_history() { 3 } else { 1 } + BOOKKEEPING_ROWS) as u64;
     if let Some(most) = journal.create_applied_files().await?.filter(|most| rows > *most) {
         let text =
             format!("Recording the files takes {rows} rows, and `wsrep_max_ws_rows` is {most}. Nothing was changed.");
         return Err(Failure::refused(text).hint("Apply them to fewer databases at a time, or raise the limit."));
     }
-    let Some(token) = files.once else { return Ok(()) };
-    match journal.recorded_since(files, token).await? {
-        None => Ok(()),
-        Some((name, run)) => Err(Failure::refused(format!(
+    if let Some(token) = files.once.filter(|_| !files.all.is_empty())
+        && let Some((name, run)) = journal.recorded_since(files, token).await?
+    {
+        return Err(Failure::refused(format!(
             "The plan is stale: run {run} has applied `{name}` since it was made. Nothing was changed by this run."
-        ))),
+        )));
     }
+    if files.needs_history() {
+        journal.create_histories(&files.databases()).await.map_err(|error| {
+            Failure::refused(format!("The table `{HISTORY_TABLE}` could not be made. {error} Nothing was changed."))
+                .hint("The account needs CREATE, SELECT, INSERT and DELETE on that table of the database.")
+        })?;
+    }
+    Ok(())
+}
+
+/// The refusal to go on with a stopped run whose work a restore has undone.
+pub(crate) async fn refusal_to_resume(
+    run: &RunRow,
+    answers: &[String],
+    connector: &Connector,
+    settings: &Settings,
+) -> Option<Failure> {
+    if answers.iter().any(|code| code == PASS_OVER) {
+        return None;
+    }
+    let mut journal = Journal::new(connector.clone(), &settings.journal.database);
+    let restored = restored_since(&mut journal, run).await;
+    journal.close().await;
+    Some(match restored {
+        Ok(restored) => Failure::refused(format!("{} Nothing was changed.", restored?))
+            .hint(format!(
+                "End the run, and apply the migration again. If nothing was restored, add `--accept {PASS_OVER}`."
+            ))
+            .next("schema abort"),
+        Err(error) => error.into(),
+    })
 }
 
 /// The file records to write for a run with this outcome. A run that stays open records nothing yet.
@@ -55,10 +90,16 @@ pub(crate) async fn record_files(
     connector: &Connector,
     settings: &Settings,
 ) -> Result<(), Failure> {
-    let Some(last) = files.all.last() else { return Ok(()) };
-    let new = NewRun { kind: RunKind::Record, title: format!("files up to {}", last.name), plan: Value::Null };
+    let title = match files.all.last() {
+        Some(last) if last.state == FileState::Undone => format!("baseline of {} file(s) taken back", files.all.len()),
+        Some(last) => format!("files up to {}", last.name),
+        None if files.unmoved.is_empty() => return Ok(()),
+        None => format!("records moved into {HISTORY_TABLE}"),
+    };
+    let new = NewRun { kind: RunKind::Record, title, plan: Value::Null };
     let mut writer =
-        JournalWriter::begin_if(connector, settings, new, async |journal| may_begin(journal, files).await).await?;
+        JournalWriter::begin_if(connector, settings, (new, files), async |journal| may_begin(journal, files).await)
+            .await?;
     writer.record_at_the_end(files.all.clone());
     let ended = writer.finish(RunState::Done, &json!({ "outcome": Outcome::Done })).await;
     ended.map_err(|error| Failure::new(ExitCode::Unobservable, format!("The files may not be recorded. {error}")))
@@ -70,7 +111,7 @@ pub(crate) async fn earlier_attempt(request: &Request, connector: &Connector, se
     let files = PlannedFiles::deserialize(&run.plan).ok()?;
     let is_wanted = |file: &PlannedFile| {
         let mut ids = request.texts.iter().filter_map(|text| text.id.as_ref());
-        ids.any(|id| id.name == file.name && id.checksum == file.checksum) && request.is_for(&file.database)
+        ids.any(|id| same_name(&id.name, &file.name) && id.checksum == file.checksum) && request.is_for(&file.database)
     };
     let is_ours = files.once.is_some() && files.all.iter().filter(|file| file.file.is_some()).all(is_wanted);
     (is_ours && run.state != RunState::Unknown).then_some(run.id)

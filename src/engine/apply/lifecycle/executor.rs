@@ -23,7 +23,6 @@ use crate::engine::apply::watch::{catch_up, signs, write_watch};
 use crate::engine::apply::{session, trigger_cache, verify};
 use crate::engine::runtime::signals::Stop;
 use crate::plan::Batch;
-use crate::plan::files::footprint::RunFootprint;
 use crate::run::{Action, Answer, Before, Direction, Extent, FollowUp, Goal, Preparation, State};
 
 /// The context of a run, and the drivers that keep something from one action to the next.
@@ -35,10 +34,6 @@ pub(crate) struct Executor<'a> {
     pub(super) gone_are_out: bool,
     /// The members that an earlier run's `--gone-node` still keeps out of the load balancers.
     pub(crate) returned_nodes: Vec<String>,
-    /// The marks of the run's tables, if it has files.
-    pub(crate) footprint: Option<RunFootprint>,
-    /// The marks stay as they were when the run stopped. The tables may have been restored before this abort.
-    pub(crate) keeps_footprint: bool,
     /// Another process has begun the run.
     pub(crate) is_resumed: bool,
     table_watch: Option<TableWatch<'a>>,
@@ -53,8 +48,6 @@ impl<'a> Executor<'a> {
             surveyor: Surveyor::default(),
             gone_are_out: false,
             returned_nodes: Vec::new(),
-            footprint: None,
-            keeps_footprint: false,
             is_resumed: false,
             table_watch: None,
         }

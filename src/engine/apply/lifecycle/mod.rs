@@ -4,7 +4,6 @@ pub(crate) mod applied_files;
 pub(crate) mod balancers;
 pub(crate) mod drive;
 pub(crate) mod executor;
-pub(crate) mod footprint;
 pub(crate) mod survey;
 
 use futures_util::future::LocalBoxFuture;
@@ -25,7 +24,6 @@ use crate::event::{Aborts, Event};
 use crate::migration::FileSummary;
 use crate::ordering::AWAITING_DROP_PREFIX;
 use crate::plan::Plan;
-use crate::plan::files::footprint::RunFootprint;
 use crate::run::{Ending, FaultKind, Goal, Machine, Outcome, RunPlan, Standing, State, WayOn};
 use crate::text::seconds;
 use executor::Executor;
@@ -140,7 +138,7 @@ struct Facts {
 
 /// Writes the summary into the journal, gives the lease back, and reports the end.
 async fn conclude(executor: Executor<'_>, machine: &Machine, facts: Facts, mut ending: Ending) -> Ending {
-    let Executor { mut cx, turns, footprint, keeps_footprint, is_resumed, .. } = executor;
+    let Executor { mut cx, turns, is_resumed, .. } = executor;
     let (plan, Facts { command, stopped_at, rows_compared }) = (cx.plan, facts);
     cx.timings.seconds.total += cx.timings.seconds.verify_rows;
     let programs = Box::pin(final_program_digests(&mut cx.nodes, cx.plan)).await;
@@ -148,10 +146,6 @@ async fn conclude(executor: Executor<'_>, machine: &Machine, facts: Facts, mut e
     if let Some(stall) = cx.run.reporter.recorder.take_stall() {
         add_sentence(&mut ending, &stall);
     }
-    let footprint = match footprint {
-        Some(begun) if !keeps_footprint => footprint::complete_footprint(begun, &cx).await,
-        kept => kept,
-    };
     let standing = (!ending.outcome.is_final())
         .then(|| Standing::of(machine.plan(), machine.state()).with_copied(cx.copy.percent));
     let mut summary = json!({
@@ -184,9 +178,6 @@ async fn conclude(executor: Executor<'_>, machine: &Machine, facts: Facts, mut e
     }
     if let Some(programs) = programs {
         summary[PROGRAM_DIGESTS_KEY] = programs;
-    }
-    if let Some(footprint) = footprint {
-        summary[RunFootprint::FIELD] = json!(footprint);
     }
     let body = drive::journal_entry(machine.state(), &turns.out, &cx);
     cx.run.writer.record_at_the_end(applied_files::files_to_record(plan, machine.state(), ending.outcome));

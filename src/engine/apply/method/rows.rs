@@ -33,10 +33,6 @@ pub(crate) async fn run(cx: &mut Context<'_>) -> Answer {
             }
             let statement = statements.last().map_or(0, |statement| statement.index);
             let (Count { changed: rows, chunks, .. }, seconds) = (count, started.elapsed().as_secs_f64());
-            // The server counts only the last statement of a procedure.
-            let counted =
-                statements.iter().filter(|it| rows == 0 && it.rows().is_some_and(|work| work.routine.is_none()));
-            cx.idle_row_changes.extend(counted.map(|it| it.index));
             cx.report(Event::RowsFinished { statement, rows, seconds, chunks });
             if let Some(deletion) = statements.last().and_then(|it| it.deletes.as_ref())
                 && rows > MAX_ROWS_PER_TRANSACTION

@@ -15,7 +15,7 @@ use crate::engine::apply::context::{Context, failed};
 use crate::engine::apply::lifecycle::balancers::check_if_draining;
 use crate::engine::apply::lifecycle::executor::Executor;
 use crate::engine::apply::lifecycle::survey::Surveyor;
-use crate::engine::apply::lifecycle::{drive, footprint, run_and_verify};
+use crate::engine::apply::lifecycle::{applied_files, drive, run_and_verify};
 use crate::engine::apply::method::copy;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::safeguard::barrier::LocalChanges;
@@ -34,7 +34,6 @@ use crate::engine::runtime::reporter::NoSink;
 use crate::engine::{Listener, Signals, Way};
 use crate::failure::{ExitCode, Failure, sentence};
 use crate::plan::check::Finding;
-use crate::plan::files::footprint::RunFootprint;
 use crate::plan::files::planned::PlannedFiles;
 use crate::plan::files::progress::{Reached, records};
 use crate::plan::{FORMAT, Method, Plan};
@@ -91,9 +90,9 @@ pub(crate) async fn take_over(
         let failure = Failure::refused(format!("{saw} Nothing was changed.")).hint(advice);
         return Err(writer.leave_open(&found.run, failure).await);
     }
-    let at_the_stop = RunFootprint::stored(&found.run.summary);
-    if let (Way::Forward, Some(at_the_stop)) = (way, &at_the_stop)
-        && let Some(failure) = footprint::refusal_to_resume(at_the_stop, connector).await
+    if way == Way::Forward
+        && let Some(failure) =
+            Box::pin(applied_files::refusal_to_resume(&found.run, answers, connector, settings)).await
     {
         return Err(writer.leave_open(&found.run, failure).await);
     }
@@ -149,8 +148,6 @@ pub(crate) async fn take_over(
     executor.cx.timings.measured = RunSummary::read(&found.run.summary).measured;
     executor.cx.watcher.answers = answers.to_vec();
     executor.turns.out = rotation;
-    executor.keeps_footprint = way == Way::Back && at_the_stop.is_some();
-    executor.footprint = at_the_stop.or_else(|| RunFootprint::stored(&found.run.plan));
     earlier::notes(&found, plan.rolls()).into_iter().for_each(|note| executor.cx.hint(note));
     for path in lost_files {
         executor.cx.hint(format!(

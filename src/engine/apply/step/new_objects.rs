@@ -14,7 +14,7 @@ use serde_json::json;
 use sha2::{Digest, Sha256};
 
 use super::turn::{self, Turns};
-use crate::cluster::facts::table_marks::TableIds;
+use crate::cluster::facts::innodb_ids::TableIds;
 use crate::cluster::journal::Journal;
 use crate::cluster::{ClusterError, Session, agreement, quote_text};
 use crate::engine::apply::context::{Context, answer_for_error};

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
 use super::{end_unchecked, indexes};
-use crate::cluster::facts::table_marks::TableIds;
+use crate::cluster::facts::innodb_ids::TableIds;
 use crate::cluster::{Node, Session, Speed, compare_rows};
 use crate::ddl::ast::Kind;
 use crate::engine::apply::context::Context;

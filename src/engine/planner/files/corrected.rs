@@ -2,18 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::cluster::journal::{Journal, Ledgers};
+use crate::cluster::journal::{Journal, Ledgers, RunRow};
 use crate::cluster::{ClusterError, Connector};
 use crate::config::Settings;
 use crate::engine::planner::cluster_state::unobservable_failure;
 use crate::engine::planner::{Once, Request};
-use crate::engine::runtime::past_runs::{Unfinished, unfinished};
+use crate::engine::runtime::past_runs::{Unfinished, restored_since, unfinished};
 use crate::failure::Failure;
 use crate::migration::{Direction, FileId, Text};
 use crate::plan::check::Finding;
 use crate::plan::files::corrected::{Mismatch, rest_after_applied};
-use crate::plan::files::ledger::Record;
-use crate::plan::files::pending::{APPLIED_BEFORE, PARTLY_APPLIED};
+use crate::plan::files::ledger::{Record, same_name};
+use crate::plan::files::pending::{APPLIED_BEFORE, PARTLY_APPLIED, PASS_OVER};
 use crate::plan::files::planned::{FileState, PlannedFile};
 use crate::plan::{COPIED_MEANWHILE, WRITTEN_KEYS_TABLE, Watch, WatchRecord};
 use crate::reason_code::ReasonCode;
@@ -28,8 +28,8 @@ pub(crate) async fn corrects_open_run(request: &Request, connector: &Connector, 
     matches!(corrected, Ok(Some(_)))
 }
 
-/// The id and progress of the open run, if the request has the file at which it stopped, with another checksum.
-async fn corrected_run(journal: &mut Journal, request: &Request) -> Result<Option<(String, Unfinished)>, ClusterError> {
+/// The open run and its progress, if the request has the file at which it stopped, with another checksum.
+async fn corrected_run(journal: &mut Journal, request: &Request) -> Result<Option<(RunRow, Unfinished)>, ClusterError> {
     let run = match journal.open_run(Some(RunKind::Apply)).await {
         Err(error) if error.is_missing_table() => None,
         run => run?,
@@ -39,10 +39,11 @@ async fn corrected_run(journal: &mut Journal, request: &Request) -> Result<Optio
         let path = stopped.plan.statement(stopped.next).map(|statement| &statement.source.file);
         let mut files = stopped.plan.files.all.iter().filter(|file| file.file.as_ref() == path);
         let ids = || request.texts.iter().filter_map(|text| text.id.as_ref());
-        let is_changed = |file: &PlannedFile| ids().any(|id| id.name == file.name && id.checksum != file.checksum);
+        let is_changed =
+            |file: &PlannedFile| ids().any(|id| same_name(&id.name, &file.name) && id.checksum != file.checksum);
         files.any(|file| file.applied.is_some() && request.is_for(&file.database) && is_changed(file))
     };
-    Ok(unfinished(journal, &run).await?.filter(is_corrected).map(|stopped| (run.id, stopped)))
+    Ok(unfinished(journal, &run).await?.filter(is_corrected).map(|stopped| (run, stopped)))
 }
 
 /// Adds to `ledgers` which statements of partly applied files have run. If the request fixes the file in which the open run failed,
@@ -53,29 +54,63 @@ pub(super) async fn add_progress(
     ledgers: &mut Ledgers,
 ) -> Result<Option<String>, Failure> {
     for (database, ledger) in &mut ledgers.by_database {
+        let mut undone = Vec::new();
         for record in ledger.partial_mut() {
             let Some(run) = journal.run(&record.run).await.map_err(unobservable_failure)? else { continue };
             let stopped = unfinished(journal, &run).await.map_err(unobservable_failure)?;
-            let is_given = |text: &Text| text.id.as_ref().is_some_and(|id| id.name == record.id.name);
+            let is_given = |text: &Text| text.id.as_ref().is_some_and(|id| same_name(&id.name, &record.id.name));
             if let Some(stopped) =
                 stopped.as_ref().filter(|_| request.is_for(database) && request.texts.iter().any(is_given))
             {
+                if is_undone(journal, request, &run).await? {
+                    undone.push(run.id);
+                    continue;
+                }
                 refuse_unwatched_source(request, stopped)?;
             }
             let records = stopped.map(|it| it.records).unwrap_or_default();
             let is_it = |file: &PlannedFile| file.database == *database && file.name == record.id.name;
             record.applied = records.into_iter().find(is_it).and_then(|file| file.applied);
         }
+        undone.iter().for_each(|run| ledger.forget(run));
     }
     let Some((run, stopped)) = corrected_run(journal, request).await.map_err(unobservable_failure)? else {
         return Ok(None);
     };
+    is_undone(journal, request, &run).await?;
+    let run = run.id;
     refuse_lost_writes(journal, request, &stopped).await?;
     for PlannedFile { database, name, checksum, in_folder, state, applied, .. } in stopped.records {
         let (id, run, at) = (FileId { name, checksum }, run.clone(), String::new());
-        ledgers.by_database.entry(database).or_default().add(Record { id, state, in_folder, run, at, applied });
+        ledgers.by_database.entry(database).or_default().add(Record {
+            id,
+            state,
+            is_begun: false,
+            in_folder,
+            run,
+            at,
+            applied,
+        });
     }
     Ok(Some(run))
+}
+
+/// Whether a restore has undone what a run has applied of a file.
+///
+/// # Errors
+/// That seems so, and the run is still open or the user has not answered (exit 3).
+async fn is_undone(journal: &mut Journal, request: &Request, run: &RunRow) -> Result<bool, Failure> {
+    let accepts = |wanted: &str| request.accepted.iter().any(|code| code == wanted);
+    let restored =
+        if accepts(PASS_OVER) { None } else { restored_since(journal, run).await.map_err(unobservable_failure)? };
+    let Some(restored) = restored else { return Ok(false) };
+    let refusal = Failure::refused(format!("{restored} Nothing was changed."))
+        .hint(format!("If nothing was restored, `--accept {PASS_OVER}` skips the statements that have run."));
+    match run.is_open() {
+        true => Err(refusal.hint("Otherwise end that run, and apply the file again.").next("schema abort")),
+        false if accepts(PARTLY_APPLIED) => Ok(true),
+        false => Err(refusal.hint(format!("Otherwise `--accept {PARTLY_APPLIED}` runs the file from its beginning."))),
+    }
 }
 
 /// The watches of a stopped run whose backfill has run, and whose source is still to go. None if the user accepts the loss.

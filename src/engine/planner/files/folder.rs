@@ -1,11 +1,11 @@
-//! Finds a folder's pending migrations for each database, from the journal, the existing tables, and a framework's version table.
+//! Finds a folder's pending migrations for each database, from its records, its tables, and a framework's version table.
 //!
-//! `applied_file` gets name, checksum, time and run in the transaction that closes the run; a Liquibase changeset is named
-//! `file::author:id`. Only records of this folder count against taking a database over.
+//! A Liquibase changeset is named `file::author:id`. Only records of this folder count against taking a database over.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Selector;
+use super::unplaced::refuse_unplaced;
 use crate::cluster::journal::Ledgers;
 use crate::cluster::{ClusterError, Session, quote_text};
 use crate::ddl::ast::Kind;
@@ -15,13 +15,13 @@ use crate::failure::Failure;
 use crate::migration::{CHANGESET_MARK, Text, VERSION_TABLES};
 use crate::plan::check::Finding;
 use crate::plan::facts::TableName;
-use crate::plan::files::ledger::Ledger;
+use crate::plan::files::HISTORY_TABLE;
+use crate::plan::files::ledger::{Ledger, Origin};
 use crate::plan::files::own_tables::touch_only_their_own;
 use crate::plan::files::pending::{Candidate, Matched, NONE_APPLIED, Taken, Target};
 use crate::plan::files::planned::{FileState, PlannedFile};
 use crate::plan::files::version_table::{listed_files, version_query};
 use crate::reason_code::ReasonCode;
-use crate::text::shell_word;
 
 /// The check that names applied files which the folder lacks.
 const MISSING_FILES: &str = "missing-files";
@@ -47,9 +47,28 @@ impl Selector<'_> {
             };
             let tables = tables.get(database).map(Vec::as_slice).unwrap_or_default();
             let is_emptied = tables.is_empty() && self.request.texts.iter().any(made_a_table);
+            let is_lost = ledger.origin == Origin::LostTable && !is_emptied;
+            let had_folder = is_lost && ledger.newest().any(|record| record.in_folder);
+            let ledger = if is_lost { &none } else { ledger };
+            let target = Target { database, ledger, accepted: &self.request.accepted };
+            if let Baseline::Undo(first) = baseline {
+                all.extend(target.undo_baseline(files, first));
+                continue;
+            }
             let mut taken = self.files_taken_as_applied(database, tables, files, baseline, ledger).await?;
             taken.files.extend(self.recorded_as_a_whole(files, ledger)?);
-            let target = Target { database, ledger, accepted: &self.request.accepted };
+            if had_folder && taken.files.is_empty() && !self.request.accepted.iter().any(|code| code == NONE_APPLIED) {
+                return Err(unknown_position(format!(
+                    "`{database}` has lost its table `{HISTORY_TABLE}`, as by a restore from before its first run."
+                )));
+            }
+            let (matched, texts) = (Matched::of(files, ledger, taken.files.is_empty()), &self.request.texts);
+            let is_pending = |at: &usize| {
+                matched.records[*at].is_none()
+                    && !taken.files.contains(at)
+                    && !matched.is_never_to_run(*at, &files[*at])
+            };
+            refuse_unplaced((0..texts.len()).filter(is_pending).map(|at| &texts[at]))?;
             let is_in_use = tables.iter().any(|it| is_of_application(it));
             if taken.files.is_empty()
                 && is_in_use
@@ -57,7 +76,7 @@ impl Selector<'_> {
                 && !target.knows_position(files)
                 && !touch_only_their_own(&self.request.texts, tables, self.dialect)
             {
-                return Err(self.unknown_position(database, files, ledger));
+                return Err(unknown_position(format!("`{database}` has tables, but no record of this folder.")));
             }
             all.extend(target.pending_files_of_folder(files, &taken, is_emptied)?);
             missing.extend(Matched::of(files, ledger, false).missing().map(|record| &record.id.name));
@@ -119,7 +138,7 @@ impl Selector<'_> {
                          `--accept {BESIDE_FRAMEWORK}`."
                     )))
             }
-            (_, None) => Ok(Taken::default()),
+            (_, None) | (Baseline::Undo(_), _) => Ok(Taken::default()),
         }
     }
 
@@ -135,25 +154,6 @@ impl Selector<'_> {
     ) -> Result<Result<BTreeSet<usize>, String>, Failure> {
         let rows = self.version_rows(table).await?.ok_or_else(|| "Its form is not known.".to_owned());
         Ok(rows.and_then(|rows| listed_files(&rows, files)))
-    }
-
-    /// The refusal for a database that may have had the files by other means.
-    fn unknown_position(&self, database: &str, files: &[Candidate<'_>], ledger: &Ledger) -> Failure {
-        let refusal = Failure::refused(format!(
-            "`{database}` has tables, but no record of this folder. Old files could run a second time, and destroy \
-             data. Nothing was changed."
-        ))
-        .hint(format!("If none of the files has run there, add `--accept {NONE_APPLIED}`."));
-        let numbered = || files.iter().filter(|file| !file.rank.repeats);
-        let (last, which) = match numbered().rfind(|file| ledger.was_baseline(&file.id.name)) {
-            Some(baseline) => (Some(baseline), "is as it was at its earlier baseline"),
-            None => (numbered().next_back().or(files.last()), "has them all"),
-        };
-        let Some(last) = last else { return refusal };
-        let name = last.id.name.split(CHANGESET_MARK).next().unwrap_or_default();
-        refusal
-            .hint(format!("Otherwise {BY_BASELINE} The command below is for a database that {which}."))
-            .again_with(format!("--baseline {}", shell_word(name)))
     }
 
     /// The indexes in `files` of applied Liquibase changesets without a record, because an older release recorded whole changelogs.
@@ -195,8 +195,10 @@ impl Selector<'_> {
     /// The tables of each of the databases that has any.
     pub(super) async fn tables_of(&self, databases: &[String]) -> Result<BTreeMap<String, Vec<String>>, Failure> {
         let names = Vec::from_iter(databases.iter().map(|name| quote_text(name))).join(", ");
-        let sql =
-            format!("SELECT table_schema, table_name FROM information_schema.tables WHERE table_schema IN ({names})");
+        let sql = format!(
+            "SELECT table_schema, table_name FROM information_schema.tables WHERE table_schema IN ({names}) AND table_name <> \
+             '{HISTORY_TABLE}'"
+        );
         let mut tables: BTreeMap<String, Vec<String>> = BTreeMap::new();
         for (database, table) in self
             .connector
@@ -221,6 +223,13 @@ impl Selector<'_> {
         };
         self.connector.observe(self.node, read).await.map_err(unobservable_failure)
     }
+}
+
+/// The refusal for a database that may have had the files by other means. Only a person knows which, so it has no next command.
+fn unknown_position(why: String) -> Failure {
+    Failure::refused(format!("{why} Old files could run a second time, and destroy data. Nothing was changed."))
+        .hint(format!("If none of the files has run there, add `--accept {NONE_APPLIED}`."))
+        .hint(format!("Otherwise {BY_BASELINE}"))
 }
 
 const BY_BASELINE: &str =

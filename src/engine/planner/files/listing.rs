@@ -9,7 +9,7 @@ use crate::config::Settings;
 use crate::engine::planner::cluster_state::unobservable_failure;
 use crate::failure::Failure;
 use crate::migration::Text;
-use crate::plan::files::ledger::{Ledger, Record};
+use crate::plan::files::ledger::{Ledger, Origin, Record};
 use crate::plan::files::pending::Matched;
 use crate::plan::files::planned::FileState;
 
@@ -49,11 +49,15 @@ pub(crate) async fn listing(
     let mut journal = Journal::new(connector.clone(), &settings.journal.database);
     let ledgers = journal.ledgers(databases, &[]).await;
     journal.close().await;
-    let (ledgers, files, none) =
-        (ledgers.map_err(unobservable_failure)?, Vec::from_iter(texts.iter().filter_map(candidate)), Ledger::default());
+    let (ledgers, files, none) = (
+        ledgers.map_err(unobservable_failure)?,
+        Vec::from_iter(texts.iter().filter_map(|text| candidate(text, true))),
+        Ledger::default(),
+    );
     let mut all = Vec::new();
     for database in databases {
-        let matched = Matched::of(&files, ledgers.by_database.get(database).unwrap_or(&none), true);
+        let ledger = ledgers.by_database.get(database).filter(|ledger| ledger.origin != Origin::LostTable);
+        let matched = Matched::of(&files, ledger.unwrap_or(&none), true);
         let listed = |file: &str, state: Standing, record: Option<&Record>| {
             let (run, at) = record.map(|record| (record.run.clone(), record.at.clone())).unzip();
             Listed { database: database.clone(), file: file.to_owned(), state, run, at }

@@ -3,8 +3,8 @@
 pub(super) mod corrected;
 mod folder;
 pub(super) mod listing;
-mod restored;
 pub(super) mod tenant_patterns;
+mod unplaced;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,10 +18,9 @@ use crate::config::Settings;
 use crate::ddl::ast::Kind;
 use crate::failure::Failure;
 use crate::migration::{Direction, Rank, Text};
-use crate::plan::check::Finding;
-use crate::plan::files::corrected::rest_after_applied;
-use crate::plan::files::ledger::{Ledger, Record};
-use crate::plan::files::pending::{APPLIED_BEFORE, Candidate, PARTLY_APPLIED, Target};
+use crate::plan::check::{Finding, Verdict};
+use crate::plan::files::ledger::{Origin, Record, same_name};
+use crate::plan::files::pending::{APPLIED_BEFORE, Candidate, PASS_OVER, RUN_AGAIN, Target};
 use crate::plan::files::planned::{FileState, PlannedFile, PlannedFiles};
 use crate::plan::files::tenants::order_with_session_resets;
 use crate::reason_code::ReasonCode;
@@ -51,25 +50,15 @@ impl Selector<'_> {
     pub(super) async fn select(&self) -> Result<Selected, Failure> {
         let Request { texts, way, once, tenants, .. } = self.request;
         let databases = self.databases().await?;
-        let candidates: Vec<Candidate<'_>> = texts.iter().filter_map(candidate).collect();
-        let (mut ledgers, corrected_run) = self.ledgers(&databases, &candidates).await?;
         let is_folder = matches!(once, Once::Folder { .. });
+        let candidates: Vec<Candidate<'_>> = texts.iter().filter_map(|text| candidate(text, is_folder)).collect();
+        let (mut ledgers, corrected_run) = self.ledgers(&databases, &candidates).await?;
         let tables = if is_folder { self.tables_of(&databases).await? } else { BTreeMap::new() };
-        let relied_on = ledgers.by_database.iter_mut().filter(|(database, ledger)| match once {
-            // A folder in an emptied database has a refusal of its own.
-            Once::Folder { .. } => tables.contains_key(*database),
-            Once::Named => true,
-            Once::No => corrected_run.is_some() || self.skips_statements(ledger),
-        });
-        let mut journal = Journal::new(self.connector.clone(), &self.settings.journal.database);
-        let undone = Box::pin(self.reconcile_with_restore(&mut journal, relied_on.collect())).await;
-        journal.close().await;
-        let mut all = undone?;
-        let (files, mut findings) = match once {
+        ledgers.by_database.values_mut().for_each(|ledger| ledger.is_for_named_files = !is_folder);
+        let (mut all, mut findings) = match once {
             Once::Folder { baseline } => self.of_folder(&databases, &tables, &candidates, *baseline, &ledgers).await?,
             Once::Named | Once::No => self.of_named(&databases, &candidates, &ledgers, corrected_run.as_deref())?,
         };
-        all.extend(files);
         let homes: Vec<String> = all.iter().map(|file| file.database.clone()).collect();
         let (passed, continued) = corrected::resume_partial_files(&mut all, self.request, &ledgers, self.dialect)?;
         findings.extend(continued);
@@ -99,20 +88,16 @@ impl Selector<'_> {
             to_run.retain(|text| self.has_statement_of_kind(text, |_| true));
         }
         let texts = if has_own_sessions { order_with_session_resets(to_run, *way, self.dialect) } else { to_run };
+        let keeps_history = *once == Once::Named || !is_folder && has_changesets;
+        let unmoved = ledgers.by_database.iter().filter(|(name, ledger)| {
+            (is_folder || keeps_history) && ledger.origin == Origin::Journal && databases.contains(name)
+        });
+        let unmoved = unmoved.map(|(name, _)| name.clone()).collect();
+        let once = runs_once.then_some(ledgers.as_of);
         Ok(Selected {
             texts,
-            files: PlannedFiles { all, once: runs_once.then_some(ledgers.as_of), mends: corrected_run },
+            files: PlannedFiles { all, once, mends: corrected_run, keeps_history, unmoved },
             findings,
-        })
-    }
-
-    /// Whether this ledger keeps statements from running, although the request has no `--once`.
-    fn skips_statements(&self, ledger: &Ledger) -> bool {
-        let runs_whole = self.request.accepted.iter().any(|code| code == PARTLY_APPLIED);
-        self.request.texts.iter().any(|text| {
-            let applied = text.id.as_ref().and_then(|id| ledger.resume_point(&id.name)).filter(|_| !runs_whole);
-            text.changeset.is_some()
-                || applied.is_some_and(|(_, applied)| rest_after_applied(text, applied, self.dialect).is_ok())
         })
     }
 
@@ -171,7 +156,7 @@ impl Selector<'_> {
                     continue;
                 }
                 let known = ledgers.by_database.iter().filter(|(name, _)| home.is_empty() || *name == home);
-                let mut runs = true;
+                let (mut runs, mut is_passed_over) = (true, false);
                 for (database, ledger) in known.filter(|_| *way == Direction::Up) {
                     // On a retry, skip the files that the failed run has completed, even without `--once`.
                     let failed = files
@@ -179,34 +164,62 @@ impl Selector<'_> {
                         .filter_map(|file| Some(ledger.resume_point(&file.id.name)?.0))
                         .chain(corrected_run);
                     let is_of_it = |record: &Record| failed.into_iter().any(|run| run == record.run);
+                    let (same, namesake) = (ledger.find_by_name_and_checksum(file.id), ledger.find_namesake(file.id));
+                    // The record may be of another file, or of a database that was restored since.
+                    let doubted =
+                        if ledger.origin == Origin::LostTable || same.is_none() { same.or(namesake) } else { None };
                     // Liquibase never runs a changeset twice.
                     match if file.changeset.is_some() { &Once::Named } else { once } {
                         Once::No if ledger.resume_point(&file.id.name).is_some() => {}
-                        Once::No if ledger.find_by_name_and_checksum(file.id).is_some_and(is_of_it) => runs = false,
-                        Once::No => {
-                            before.extend(ledger.find_by_name_and_checksum(file.id).map(|record| (database, record)))
+                        Once::No if same.is_some_and(is_of_it) => runs = false,
+                        Once::No => before.extend(same.or(namesake).map(|record| (database, record))),
+                        _ if let Some(record) = doubted => {
+                            before.push((database, record));
+                            is_passed_over = accepted.iter().any(|code| code == PASS_OVER);
                         }
                         _ => runs &= Target { database, ledger, accepted }.may_run_under_once(file)?,
                     }
                 }
-                all.extend(runs.then(|| PlannedFile {
-                    file: Some(file.path.to_owned()),
-                    ..PlannedFile::new(home, file.id, false, state)
-                }));
+                if is_passed_over {
+                    before.pop();
+                    all.push(PlannedFile::new(home, file.id, false, FileState::Baseline));
+                } else if runs {
+                    all.push(PlannedFile {
+                        file: Some(file.path.to_owned()),
+                        ..PlannedFile::new(home, file.id, false, state)
+                    });
+                }
             }
             if let Some((database, record)) = before.first() {
                 let part = if record.state == FileState::Partial { "A part of " } else { "" };
                 let more = if before.len() > 1 { format!(" and {} more", before.len() - 1) } else { String::new() };
+                let other = if same_name(&record.id.name, &file.id.name) {
+                    String::new()
+                } else {
+                    format!(", as `{}`", record.id.name)
+                };
                 let saw = format!(
-                    "{part}`{}` has run before in `{database}`{more}: run {}, {} UTC. It will run again.",
+                    "{part}`{}` has run before in `{database}`{more}{other}: run {}, {} UTC.",
                     file.path, record.run, record.at
                 );
-                findings.push(Finding::note(
-                    APPLIED_BEFORE,
-                    ReasonCode::AppliedBefore,
-                    saw,
-                    "`--once` skips a file that has run.",
-                ));
+                let otherwise = match *once == Once::No && file.changeset.is_none() {
+                    true => "`--once` skips it.".to_owned(),
+                    false => format!(
+                        "Nothing shows that the database has it now. `--accept {PASS_OVER}` takes it as applied."
+                    ),
+                };
+                findings.push(match accepted.iter().any(|code| code == RUN_AGAIN) {
+                    true => Finding::note(
+                        APPLIED_BEFORE,
+                        ReasonCode::AppliedBefore,
+                        format!("{saw} It will run again."),
+                        "",
+                    ),
+                    false => {
+                        let advice = format!("{otherwise} `--accept {RUN_AGAIN}` runs it again.");
+                        Finding { is_question: true, ..Finding::new(APPLIED_BEFORE, Verdict::Failed, saw, advice) }
+                    }
+                });
             }
         }
         Ok((all, findings))
@@ -223,11 +236,12 @@ impl Selector<'_> {
     }
 }
 
-fn candidate(text: &Text) -> Option<Candidate<'_>> {
+fn candidate(text: &Text, is_in_folder: bool) -> Option<Candidate<'_>> {
     text.id.as_ref().map(|id| Candidate {
         path: &text.name,
         id,
-        rank: Rank::of(&id.name),
+        rank: Rank::of_named(&id.name, is_in_folder),
+        runs_always: text.runs_always(),
         changeset: text.changeset.as_ref(),
     })
 }

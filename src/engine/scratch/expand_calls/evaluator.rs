@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 
 use super::NotFollowed;
 use super::frame::Frame;
+use super::lookup::Writes;
 use crate::cluster::{ClusterError, Session, quote_name};
 use crate::ddl::ast::{Body, CreateSource, Kind, Operation, Statement};
 use crate::dml::SessionUse;
@@ -35,14 +36,17 @@ pub(super) struct Scratch {
     changes_rows: bool,
     /// The tables that the migration has created, and not written to since. Their copies are as good as they are.
     empty: BTreeSet<TableName>,
+    /// Those, and the ones that it has written to.
+    created: BTreeSet<TableName>,
+    pub(super) writes: Writes,
     /// The lower-case names of tables and columns whose contents earlier schema changes have altered.
     outdated: BTreeSet<String>,
 }
 
 impl Scratch {
     pub(super) fn new(session: Session, copies: ScratchDatabase) -> Self {
-        let (copied, empty, outdated) = Default::default();
-        Self { session, copies, copied, changes_rows: false, empty, outdated }
+        let (copied, empty, created, writes, outdated) = Default::default();
+        Self { session, copies, copied, changes_rows: false, empty, created, writes, outdated }
     }
 
     pub(super) fn note_unknown_row_change(&mut self) {
@@ -53,6 +57,7 @@ impl Scratch {
     /// Notes a row change. If a trigger of an older table fills a new one after all, the run's own check stops it.
     pub(super) fn note_row_change(&mut self, sql: &str, frame: &Frame) {
         self.changes_rows = true;
+        self.writes.note(sql, frame.dialect);
         let tokens = tokens(sql, frame.dialect);
         self.empty.retain(|table| {
             !tokens.iter().any(|it| it.unquoted(sql, frame.dialect).eq_ignore_ascii_case(&table.table))
@@ -69,7 +74,8 @@ impl Scratch {
             Some(comma) if comma.is_punct(b',') => return None,
             _ => (TableName::new(frame.database.clone()?, name(at)?), 1),
         };
-        self.empty.contains(&found.0).then_some(found)
+        let lacks_the_key = || self.created.contains(&found.0) && self.writes.spare_lookup(sql, frame.dialect);
+        (self.empty.contains(&found.0) || lacks_the_key()).then_some(found)
     }
 
     /// How far the result of this SQL can be known before the run, apart from the variables that it reads.
@@ -84,8 +90,9 @@ impl Scratch {
                 && self.empty_table(sql, &tokens, at, frame).is_none()
         });
         let is_outdated = || tokens.iter().any(|token| token.is_name() && self.outdated.contains(&name(token)));
+        let is_changed = || self.changes_rows && !self.writes.spare_lookup(sql, frame.dialect);
         match () {
-            () if uses.looks_back || reads_rows && (self.changes_rows || is_outdated()) => Certainty::Unknown,
+            () if uses.looks_back || reads_rows && (is_changed() || is_outdated()) => Certainty::Unknown,
             () if uses.is_volatile => Certainty::Volatile,
             () => Certainty::Known,
         }
@@ -231,6 +238,7 @@ impl Scratch {
         let (home, mut created) = (frame.database.as_deref(), None);
         if tree.kind == Kind::CreateTrigger {
             self.empty.clear();
+            self.created.clear();
         }
         for name in tree.touched() {
             let Some(database) = name.database_or(home) else { return Ok(true) };
@@ -244,6 +252,7 @@ impl Scratch {
                 }
                 _ if tree.renamed_tables().next().is_some() || tree.kind == Kind::DropTable => {
                     self.empty.remove(&table);
+                    self.created.remove(&table);
                 }
                 _ => {}
             }
@@ -266,7 +275,8 @@ impl Scratch {
             Ok(_) => {
                 // IF NOT EXISTS leaves a note where the table was there.
                 if created.is_some() && self.session.query("SHOW WARNINGS").await?.is_empty() {
-                    self.empty.extend(created);
+                    self.empty.extend(created.clone());
+                    self.created.extend(created);
                 }
                 Ok(true)
             }

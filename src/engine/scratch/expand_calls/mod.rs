@@ -6,6 +6,7 @@
 
 mod evaluator;
 mod frame;
+mod lookup;
 
 use std::collections::{BTreeMap, HashMap};
 use std::pin::Pin;
@@ -286,6 +287,10 @@ impl CallExpander {
         let tokens = tokens(sql, frame.dialect);
         if let Some(statement) = ProgramStatement::read(sql, frame.dialect, &tokens) {
             return self.interpret_program_statement(sql, statement, frame, depth).await;
+        }
+        if tokens.first().is_some_and(|first| first.is_word(sql, "SIGNAL")) {
+            let signal = crate::report::run::one_line(&sql::without_secrets(sql));
+            return Err(NotFollowed::Unclear(format!("On this database it comes to `{signal}`.")));
         }
         let tree = crate::ddl::parse(sql, frame.dialect);
         match tree.kind {
@@ -575,6 +580,11 @@ impl CallExpander {
 
     fn leave_to_server(&mut self, sql: String, routine: &Routine, frame: &Frame) {
         self.scratch.note_unknown_row_change();
+        for (text, dialect) in
+            self.procedures.values().map(|(text, dialect)| (text, *dialect)).chain([(&sql, frame.dialect)])
+        {
+            sql::body(text, dialect).iter().for_each(|span| self.scratch.writes.note(span.of(text), dialect));
+        }
         self.forget(routine.sets.clone());
         self.push(Some(sql), frame);
         if let Some(run) = self.runs.last_mut() {
