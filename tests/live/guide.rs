@@ -135,7 +135,8 @@ async fn make_tables(sandbox: &Sandbox) -> Result<(), Error> {
         sandbox.nodes()[0].execute(&format!("create table {name}.orders {COLUMNS}")).await?;
     }
     database(sandbox, "history").await;
-    Ok(())
+    // Each command is tried as if it were the first to run its file.
+    sandbox.nodes()[0].execute("drop table if exists galera_schema.applied_file").await
 }
 
 /// A window that is open for the next hours.

@@ -83,6 +83,8 @@ async fn a_restore_and_a_clone_have_the_record_of_their_dump() -> Result<(), Err
         schema(&sandbox, &["apply", "--database", name, folder.path()]).expect_code(0);
         assert_eq!(value(&sandbox, &format!("select sum(cents) from {name}.price")).await?, "1102");
     }
+    folder.write(("3_dump.sql", &std::fs::read_to_string(dump.0.path()).unwrap()));
+    assert_says(&folder.apply(&sandbox, &["--yes"]).expect_code(3), &["--ignore-table"]);
     let pulled = Folder::of(&[]);
     in_shop(&sandbox, &["pull", pulled.path()]).expect_code(0);
     let files = command("grep").args(["-rl", "galera_schema_history", pulled.path()]).output().unwrap();
@@ -135,7 +137,7 @@ async fn a_baseline_is_taken_back() -> Result<(), Error> {
     assert_eq!(sum(&sandbox).await?, "11");
     folder.apply(&sandbox, &[]).expect_code(0);
     // A file that has run is no baseline.
-    folder.apply(&sandbox, &["--undo-baseline", RAISE.0]).expect_code(0);
+    folder.apply(&sandbox, &["--undo-baseline", RAISE.0]).expect_code(3);
     folder.apply(&sandbox, &[]).expect_code(0);
     assert_eq!(sum(&sandbox).await?, "13");
     Ok(())
@@ -269,6 +271,6 @@ async fn drawn_histories() -> Result<(), Error> {
         }
         sandbox.nodes()[0].execute(&format!("DROP DATABASE {name}")).await?;
     }
-    println!("{count} histories: {seen:?}");
+    eprintln!("{count} histories: {seen:?}");
     Ok(())
 }

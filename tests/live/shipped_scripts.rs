@@ -93,13 +93,13 @@ async fn a_dump_keeps_its_bytes() -> Result<(), Error> {
 
 /// The form of `dotnet ef migrations script --idempotent`.
 fn idempotent_script(migrations: &[&[&str]]) -> String {
-    let mut script = "CREATE TABLE IF NOT EXISTS `done` (`id` VARCHAR(150) PRIMARY KEY, `v` TEXT);\n".to_owned();
+    let mut script = "CREATE TABLE IF NOT EXISTS `__EFMigrationsHistory` (`id` VARCHAR(150), `v` TEXT, CONSTRAINT `PK` PRIMARY KEY (`id`));\n".to_owned();
     for (number, statements) in migrations.iter().enumerate() {
         script += "START TRANSACTION;\n";
-        let record = format!("INSERT INTO `done` (`id`, `v`) VALUES ('m{number}', '9.0')");
+        let record = format!("INSERT INTO `__EFMigrationsHistory` (`id`, `v`) VALUES ('m{number}', '9.0')");
         for statement in statements.iter().copied().chain([record.as_str()]) {
             script += &format!(
-                "DROP PROCEDURE IF EXISTS step;\nDELIMITER //\nCREATE PROCEDURE step()\nBEGIN\n  IF NOT EXISTS(SELECT 1 FROM `done` \
+                "DROP PROCEDURE IF EXISTS step;\nDELIMITER //\nCREATE PROCEDURE step()\nBEGIN\n  IF NOT EXISTS(SELECT 1 FROM `__EFMigrationsHistory` \
                  WHERE `id` = 'm{number}') THEN\n    {statement};\n  END IF;\nEND //\nDELIMITER ;\nCALL step();\nDROP PROCEDURE step;\n"
             );
         }
@@ -122,8 +122,13 @@ async fn an_idempotent_script_runs_what_is_pending() -> Result<(), Error> {
         let file = folder.write(("script.sql", &idempotent_script(&migrations[..count])));
         in_shop(&sandbox, &["apply", &file]).expect_code(0);
     }
+    let file = folder.write(("script.sql", &idempotent_script(&migrations)));
+    let plan = in_shop(&sandbox, &["plan", &file, "--accept=run-again"]).expect_code(0);
+    assert!(!plan.stdout.contains("1205"), "{}", plan.stdout);
+    in_shop(&sandbox, &["apply", &file, "--accept=run-again"]).expect_code(0);
     assert_eq!(
-        value(&sandbox, "select concat(n, b, c, (select count(*) from shop.done)) from shop.item").await?,
+        value(&sandbox, "select concat(n, b, c, (select count(*) from shop.__EFMigrationsHistory)) from shop.item")
+            .await?,
         "2574"
     );
     Ok(())

@@ -228,14 +228,18 @@ impl Target<'_> {
             return Ok(());
         }
         let (run, path, database) = (&record.run, file.path, self.database);
-        let text = match record.is_begun {
-            true => format!(
-                "`{database}` is a copy from the middle of run {run}, so it is unknown how much of `{path}` it has."
-            ),
-            false => format!(
-                "Run {run} has applied only a part of `{path}` to `{database}`. `schema history {run}` shows which."
-            ),
-        };
+        if record.is_begun {
+            let text = format!(
+                "`{database}` is a copy from the middle of run {run}, so it is unknown which of that run's files it has, from \
+                 `{path}` on."
+            );
+            let by_hand = "First look which it has whole, and name the last of these with `--baseline FILE`.";
+            let effect = "runs all of them that come after the baseline, each from its beginning";
+            return self.refuse_unless_accepted(PARTLY_APPLIED, &text, effect).map_err(|failure| failure.hint(by_hand));
+        }
+        let text = format!(
+            "Run {run} has applied only a part of `{path}` to `{database}`. `schema history {run}` shows which."
+        );
         let by_hand =
             format!("If you have applied the rest by hand, `--baseline {}` records it.", shell_word(file.path));
         self.refuse_unless_accepted(PARTLY_APPLIED, &text, "runs it from its beginning")

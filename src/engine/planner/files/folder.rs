@@ -69,6 +69,9 @@ impl Selector<'_> {
                     && !matched.is_never_to_run(*at, &files[*at])
             };
             refuse_unplaced((0..texts.len()).filter(is_pending).map(|at| &texts[at]))?;
+            if ledger.newest().any(|record| record.in_folder) {
+                (0..texts.len()).filter(is_pending).try_for_each(|at| self.refuse_dropped_history(&texts[at]))?;
+            }
             let is_in_use = tables.iter().any(|it| is_of_application(it));
             if taken.files.is_empty()
                 && is_in_use
@@ -81,6 +84,10 @@ impl Selector<'_> {
             all.extend(target.pending_files_of_folder(files, &taken, is_emptied)?);
             missing.extend(Matched::of(files, ledger, false).missing().map(|record| &record.id.name));
         }
+        if let (Baseline::Undo(first), []) = (baseline, all.as_slice()) {
+            let path = files[first].path;
+            return Err(Failure::refused(format!("No file from `{path}` on is a baseline. Nothing was changed.")));
+        }
         missing.retain(|name| !all.iter().any(|file| file.state == FileState::Undone && file.name == **name));
         // Tenants that lag must not change the order in which a plan lists the files.
         let places: BTreeMap<&String, usize> = files.iter().enumerate().map(|(at, file)| (&file.id.name, at)).collect();
@@ -89,6 +96,20 @@ impl Selector<'_> {
         let saw = format!("{} applied file(s) are no longer in the folder, such as {named}.", missing.len());
         let finding = Finding::note(MISSING_FILES, ReasonCode::MissingFiles, saw, "`schema migrations` lists them.");
         Ok((all, Vec::from_iter((!missing.is_empty()).then_some(finding))))
+    }
+
+    /// Refuses a dump of another database as a migration, if it would replace this one's record.
+    fn refuse_dropped_history(&self, text: &Text) -> Result<(), Failure> {
+        if memchr::memmem::find(&text.bytes, HISTORY_TABLE.as_bytes()).is_none()
+            || !self.has_statement_of_kind(text, |kind| kind == Kind::DropTable)
+        {
+            return Ok(());
+        }
+        Err(Failure::refused(format!(
+            "`{}` drops tables and names `{HISTORY_TABLE}`, the record of the applied files. Nothing was changed.",
+            text.name
+        ))
+        .hint("Take that table out of the file. `mariadb-dump` leaves it out with `--ignore-table`."))
     }
 
     /// The files to record as applied without running them (`--baseline`, `--take-over`). Refuses a database that a framework tracks.

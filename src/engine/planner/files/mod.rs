@@ -19,7 +19,7 @@ use crate::ddl::ast::Kind;
 use crate::failure::Failure;
 use crate::migration::{Direction, Rank, Text};
 use crate::plan::check::{Finding, Verdict};
-use crate::plan::files::ledger::{Origin, Record, same_name};
+use crate::plan::files::ledger::{Origin, Record};
 use crate::plan::files::pending::{APPLIED_BEFORE, Candidate, PASS_OVER, RUN_AGAIN, Target};
 use crate::plan::files::planned::{FileState, PlannedFile, PlannedFiles};
 use crate::plan::files::tenants::order_with_session_resets;
@@ -163,11 +163,21 @@ impl Selector<'_> {
                         .iter()
                         .filter_map(|file| Some(ledger.resume_point(&file.id.name)?.0))
                         .chain(corrected_run);
-                    let is_of_it = |record: &Record| failed.into_iter().any(|run| run == record.run);
+                    let is_of_it = |record: &Record| failed.clone().any(|run| run == record.run);
                     let (same, namesake) = (ledger.find_by_name_and_checksum(file.id), ledger.find_namesake(file.id));
+                    // Without a version, neither another text under this path nor this text under another path is surely this file.
+                    let is_loose = !file.rank.has_version() && file.changeset.is_none();
+                    let unsure = ledger.named(&file.id.name).filter(|it| {
+                        is_loose
+                            && !it.in_folder
+                            && it.state != FileState::Partial
+                            && it.id != *file.id
+                            && !is_of_it(it)
+                    });
                     // The record may be of another file, or of a database that was restored since.
                     let doubted =
                         if ledger.origin == Origin::LostTable || same.is_none() { same.or(namesake) } else { None };
+                    let doubted = doubted.or(unsure);
                     // Liquibase never runs a changeset twice.
                     match if file.changeset.is_some() { &Once::Named } else { once } {
                         Once::No if ledger.resume_point(&file.id.name).is_some() => {}
@@ -193,10 +203,10 @@ impl Selector<'_> {
             if let Some((database, record)) = before.first() {
                 let part = if record.state == FileState::Partial { "A part of " } else { "" };
                 let more = if before.len() > 1 { format!(" and {} more", before.len() - 1) } else { String::new() };
-                let other = if same_name(&record.id.name, &file.id.name) {
-                    String::new()
-                } else {
-                    format!(", as `{}`", record.id.name)
+                let other = match &record.id {
+                    id if id.checksum != file.id.checksum => ", with another text".to_owned(),
+                    id if id.name != file.id.name => format!(", as `{}`", id.name),
+                    _ => String::new(),
                 };
                 let saw = format!(
                     "{part}`{}` has run before in `{database}`{more}{other}: run {}, {} UTC.",

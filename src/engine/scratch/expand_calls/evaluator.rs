@@ -8,13 +8,15 @@ use std::collections::BTreeSet;
 use super::NotFollowed;
 use super::frame::Frame;
 use super::lookup::Writes;
-use crate::cluster::{ClusterError, Session, quote_name};
+use crate::cluster::{ClusterError, Row, Session, quote_name};
 use crate::ddl::ast::{Body, CreateSource, Kind, Operation, Statement};
 use crate::dml::SessionUse;
 use crate::engine::scratch::database::ScratchDatabase;
 use crate::engine::scratch::session::{TRIAL_STATEMENT_TIMEOUT, read_only_statements, restore_trial_settings};
 use crate::plan::facts::TableName;
 use crate::sql::{Token, quote_text, replaced, tokens};
+
+const ER_TABLE_EXISTS: u16 = 1050;
 
 /// How far a value can be known before the run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -274,7 +276,8 @@ impl Scratch {
         {
             Ok(_) => {
                 // IF NOT EXISTS leaves a note where the table was there.
-                if created.is_some() && self.session.query("SHOW WARNINGS").await?.is_empty() {
+                let was_there = |row: Row<'_>| row.get::<u16>(1).is_ok_and(|code| code == ER_TABLE_EXISTS);
+                if created.is_some() && !self.session.query("SHOW WARNINGS").await?.iter().any(was_there) {
                     self.empty.extend(created.clone());
                     self.created.extend(created);
                 }

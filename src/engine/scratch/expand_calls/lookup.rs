@@ -50,6 +50,14 @@ impl Writes {
     }
 }
 
+/// Whether code reads the history of Entity Framework. No client writes that, so its row changes are followed too: those that will not
+/// run then need no fence.
+pub(super) fn reads_history(code: &str, dialect: Dialect) -> bool {
+    let is_history =
+        |pair: &[Token]| pair[0].is_word(code, "FROM") && folded(&pair[1], code, dialect) == "__efmigrationshistory";
+    tokens(code, dialect).windows(2).any(is_history)
+}
+
 fn folded(token: &Token, sql: &str, dialect: Dialect) -> String {
     token.unquoted(sql, dialect).trim_end().to_lowercase()
 }

@@ -13,6 +13,7 @@ use std::pin::Pin;
 
 use evaluator::{Certainty, Scratch};
 use frame::{Frame, Local, step_as_sql};
+use lookup::reads_history;
 
 use super::database::ScratchDatabase;
 use super::rehearsal::is_rehearsed;
@@ -221,7 +222,8 @@ impl CallExpander {
             for step in steps {
                 if let Some(sql) = step_as_sql(step, text, &[]).filter(|_| !matches!(step, ProgramStep::Run(_))) {
                     let block = frame.wrap_in_block(&sql, true, true);
-                    if let Some(routine) = self.summarize_routine(&block, frame).await?
+                    if !reads_history(&sql, frame.dialect)
+                        && let Some(routine) = self.summarize_routine(&block, frame).await?
                         && !self.is_worth_following(&routine, frame).await?
                     {
                         self.leave_to_server(block, &routine, frame);
@@ -542,7 +544,12 @@ impl CallExpander {
     ) -> Result<(), NotFollowed> {
         let whole = frame.standalone_sql(sql, true);
         let routine = self.summarize_routine(&whole, frame).await?;
+        let key = called(sql, frame.dialect).map(|(database, name)| {
+            format!("{}.{name}", database.or_else(|| frame.database.clone()).unwrap_or_default()).to_lowercase()
+        });
+        let procedure = key.and_then(|key| self.procedures.get(&key));
         if let Some(routine) = &routine
+            && !procedure.is_some_and(|(text, dialect)| reads_history(text, *dialect))
             && !self.is_worth_following(routine, frame).await?
         {
             self.leave_to_server(whole, routine, frame);
