@@ -1,12 +1,19 @@
 //! A run by as much of its id as a person cares to type.
 
+use crate::cluster::journal::Journal;
 use crate::failure::Failure;
 
-/// The one of `ids` that begins or ends with what was typed.
+/// The whole id of the run that is meant.
 ///
 /// # Errors
 /// When there is none, or more than one (exit 2).
-pub(super) fn resolve_partial_id<'a>(ids: &[&'a str], typed: &str) -> Result<&'a str, Failure> {
+pub(super) async fn whole_id(journal: &mut Journal, typed: &str) -> Result<String, Failure> {
+    let ids = journal.ids_like(typed).await?;
+    resolve_partial_id(&Vec::from_iter(ids.iter().map(String::as_str)), typed).map(ToOwned::to_owned)
+}
+
+/// The one of `ids` that begins or ends with what was typed.
+fn resolve_partial_id<'a>(ids: &[&'a str], typed: &str) -> Result<&'a str, Failure> {
     let fits = |id: &&&str| !typed.is_empty() && (id.starts_with(typed) || id.ends_with(typed));
     let found: Vec<&str> = ids.iter().filter(fits).copied().collect();
     match found[..] {

@@ -61,8 +61,12 @@ async fn history(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     let settings = global.settings(&args.connection)?;
     let connector = Connector::open(&settings).await?;
     let mut journal = Journal::new(connector.clone(), &settings.journal.database);
-    let mut runs = match (&args.run, args.format) {
-        (Some(_), _) => journal.history(u32::MAX).await?,
+    let named = match &args.run {
+        Some(typed) => Some(crate::cli::run_id::whole_id(&mut journal, typed).await?),
+        None => None,
+    };
+    let mut runs = match (&named, args.format) {
+        (Some(id), _) => journal.history_around(id).await?,
         (None, Format::Human) => journal.history_of_commands(args.limit).await?,
         (None, Format::Json | Format::Sql) => journal.history(args.limit).await?,
     };
@@ -70,9 +74,7 @@ async fn history(args: Args, global: &Global) -> Result<ExitCode, Failure> {
         output::note_open_run(&open_run(&connector, &settings).await);
     }
     let mut reverts = reverts_by_run_id(&runs);
-    if let Some(id) = &args.run {
-        let ids: Vec<&str> = runs.iter().map(|run| run.id.as_str()).collect();
-        let whole = crate::cli::run_id::resolve_partial_id(&ids, id)?.to_owned();
+    if let Some(whole) = named {
         let is_its_statement = |run: &RunRow| args.format == Format::Sql && run.plan[ENCLOSING_RUN_FIELD] == whole;
         runs.retain(|run| run.id == whole || is_its_statement(run));
         runs.reverse();

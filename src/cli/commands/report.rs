@@ -73,10 +73,8 @@ pub(crate) async fn story(connector: &Connector, settings: &Settings, run: Optio
     let found = if !journal.exists().await? {
         None
     } else if let Some(typed) = run {
-        let runs = journal.history(u32::MAX).await?;
-        let ids: Vec<&str> = runs.iter().map(|run| run.id.as_str()).collect();
-        let whole = crate::cli::run_id::resolve_partial_id(&ids, typed)?.to_owned();
-        runs.into_iter().find(|run| run.id == whole)
+        let id = crate::cli::run_id::whole_id(&mut journal, typed).await?;
+        journal.run(&id).await?
     } else {
         let changes = |run: &RunRow| !matches!(run.kind, RunKind::Lock | RunKind::Calibrate | RunKind::Record);
         journal.history(100).await?.into_iter().find(changes)

@@ -1,6 +1,5 @@
 //! `schema revert`.
 
-use std::cmp::Reverse;
 use std::time::Duration;
 
 use super::apply::{DRY_RUN_MESSAGE, RunArgs, Stages};
@@ -71,13 +70,11 @@ async fn revert(args: &Args, global: &Global, view: &mut RunView) -> Result<Opti
     let connector = args.run.gone.connector_for_members(global.connect(&settings).await?, &settings).await?;
     let passes = engine::may_begin_or_overtake(&connector, &mut settings).await?;
     let mut journal = Journal::new(connector.clone(), &settings.journal.database);
-    let mut runs = journal.history(u32::MAX).await?;
-    // A run that has waited ends after those that have passed it.
-    runs.retain(|run| !run.is_open());
-    runs.sort_by_key(|run| Reverse(run.ended.clone()));
-    let ids: Vec<&str> = runs.iter().map(|run| run.id.as_str()).collect();
-    let wanted = args.id.as_deref().map(|typed| crate::cli::run_id::resolve_partial_id(&ids, typed)).transpose()?;
-    let past = revertible(&mut journal, &runs, wanted).await;
+    let wanted = match &args.id {
+        Some(typed) => Some(crate::cli::run_id::whole_id(&mut journal, typed).await?),
+        None => None,
+    };
+    let past = revertible(&mut journal, wanted.as_deref()).await;
     journal.close().await;
     let Some(planned) = plan(&past?, args, &connector, &mut settings).await? else { return Ok(None) };
     if passes {
@@ -89,7 +86,7 @@ async fn revert(args: &Args, global: &Global, view: &mut RunView) -> Result<Opti
 
 /// Plans the revert, with a swap back for each old table that is kept. `None` if there is nothing to undo.
 async fn plan(
-    past: &Past<'_>,
+    past: &Past,
     args: &Args,
     connector: &Connector,
     settings: &mut Settings,
@@ -131,7 +128,7 @@ async fn plan(
         // The planner has skipped the row checks of a swap back, so it starts again without one that it could not use.
         if kept.extract_if(.., is_unused).count() == 0 {
             if matches!(args.run.format(), RunFormat::Human) {
-                output::note(&heading(past.row, &revert.sql));
+                output::note(&heading(&past.row, &revert.sql));
             }
             stays.iter().for_each(|stays| output::note(&crate::report::printable(stays)));
             (planned.plan.reverts, planned.plan.files.all) = (Some(past.row.id.clone()), records);

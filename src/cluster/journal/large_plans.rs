@@ -3,11 +3,9 @@
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use super::{ENCLOSING_RUN_FIELD, Journal};
+use super::{ENCLOSING_RUN_FIELD, Journal, PIECES_FIELD};
 use crate::cluster::{ClusterError, quote_text};
 
-/// The member of a stored plan that names the list with its text.
-pub(super) const PIECES_FIELD: &str = "pieces";
 /// Quoted, a piece has twice as many bytes at most. That fits the smallest `max_allowed_packet` in use, 1 MB.
 const PIECE_BYTES: usize = 400 << 10;
 /// What the rest of a transaction that stores a plan may take of its packet.

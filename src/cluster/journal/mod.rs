@@ -93,6 +93,9 @@ fn sql_literal_list(values: &[impl Display]) -> String {
     values.iter().map(sql_literal).collect::<Vec<_>>().join(", ")
 }
 
+/// The member of a stored plan that names the list with its text.
+const PIECES_FIELD: &str = "pieces";
+
 /// Six seconds in all. Processes that make the journal together abort each other with every CREATE TABLE, so tries
 /// without a pause would all fall into that burst.
 const DDL_CONFLICT_BACKOFF: Backoff = Backoff::Doubling(50);

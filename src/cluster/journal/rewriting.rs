@@ -2,8 +2,7 @@
 
 use serde_json::Value;
 
-use super::large_plans::PIECES_FIELD;
-use super::{DDL_CONFLICT_BACKOFF, Journal, RETRIES, RunRow, is_conflict};
+use super::{DDL_CONFLICT_BACKOFF, Journal, PIECES_FIELD, RETRIES, RunRow, is_conflict};
 use crate::cluster::{ClusterError, quote_text};
 use crate::retry::retry;
 

@@ -1,6 +1,8 @@
 //! The rows of runs and of their entries. Each plan that is read here passes through `stored`.
 
-use super::{Journal, WriteError, known_word, sql_literal, sql_literal_list};
+use std::ops::Range;
+
+use super::{Journal, PIECES_FIELD, WriteError, known_word, sql_literal, sql_literal_list};
 use crate::cluster::{ClusterError, quote_text};
 use crate::run::{RunKind, RunState};
 use crate::sql::secrets;
@@ -147,6 +149,35 @@ impl Journal {
     /// The newest runs, newest first. Empty if the journal does not exist yet.
     pub async fn history(&mut self, limit: u32) -> Result<Vec<RunRow>, ClusterError> {
         if self.exists().await? { self.runs(limit, "", None).await } else { Ok(Vec::new()) }
+    }
+
+    /// The ids that begin or end with this text, newest first. Plans can be large, so a command finds its run by these.
+    pub(crate) async fn ids_like(&mut self, typed: &str) -> Result<Vec<String>, ClusterError> {
+        let (text, length) = (quote_text(typed), typed.chars().count());
+        self.ids(&format!("{text} IN (LEFT(id, {length}), RIGHT(id, {length})) ORDER BY started DESC")).await
+    }
+
+    /// The ids of some runs that have ended, the last one first. A run that has waited ends after those that have passed it.
+    pub(crate) async fn ended_ids(&mut self, places: Range<usize>) -> Result<Vec<String>, ClusterError> {
+        let (open, first, count) = (sql_literal_list(&RunState::OPEN), places.start, places.len());
+        self.ids(&format!("state NOT IN ({open}) ORDER BY ended DESC, started DESC LIMIT {first}, {count}")).await
+    }
+
+    async fn ids(&mut self, selection: &str) -> Result<Vec<String>, ClusterError> {
+        match self.read(&format!("SELECT id FROM {}.run WHERE {selection}", self.database)).await {
+            Err(error) if error.is_missing_table() => Ok(Vec::new()),
+            rows => rows?.column(),
+        }
+    }
+
+    /// A run, the open ones, and each later one that may be a part of it or a revert, newest first. A plan in pieces may be either.
+    pub(crate) async fn history_around(&mut self, id: &str) -> Result<Vec<RunRow>, ClusterError> {
+        let (id, open, database) = (quote_text(id), sql_literal_list(&RunState::OPEN), &self.database);
+        let filter = format!(
+            "AND (id = {id} OR state IN ({open}) OR INSTR(plan, {id}) OR started >= (SELECT started FROM {database}.run WHERE \
+             id = {id}) AND (INSTR(plan, '\"reverts\":\"') OR INSTR(plan, '\"{PIECES_FIELD}\":')))"
+        );
+        self.runs(u32::MAX, &filter, None).await
     }
 
     pub(super) fn runs_query(&self, limit: u32, filter: &str, kind: Option<RunKind>) -> String {

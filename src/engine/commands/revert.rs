@@ -27,22 +27,22 @@ pub(crate) struct Reverting {
 }
 
 /// An ended run of which at least one statement is still applied, so that there is something to revert.
-pub(crate) struct Past<'r> {
-    pub(crate) row: &'r RunRow,
+pub(crate) struct Past {
+    pub(crate) row: RunRow,
     plan: Plan,
     /// The numbers of the statements that are still applied, each with whether it is applied in full.
     stays: Vec<(usize, bool)>,
 }
 
-impl<'r> Past<'r> {
-    async fn of(journal: &mut Journal, row: &'r RunRow) -> Result<Option<Self>, Failure> {
+impl Past {
+    async fn of(journal: &mut Journal, row: RunRow) -> Result<Option<Self>, Failure> {
         if row.kind != RunKind::Apply {
             return Ok(None);
         }
-        let Some(plan) = plan_of(row) else {
+        let Some(plan) = plan_of(&row) else {
             return Err(Failure::refused(format!("The plan of run {} cannot be read. Nothing was changed.", row.id)));
         };
-        let results = results(journal, row).await?.into_iter().filter(|result| result.state.has_left_change());
+        let results = results(journal, &row).await?.into_iter().filter(|result| result.state.has_left_change());
         let stays: Vec<_> = results.map(|result| (result.index, result.state == StatementState::Applied)).collect();
         Ok((!stays.is_empty()).then_some(Self { row, plan, stays }))
     }
@@ -62,7 +62,7 @@ impl<'r> Past<'r> {
 
     /// A table in which this run has written what a revert of the `earlier` one drops, if this run's files would still count as
     /// applied afterwards. They would then not run again with the earlier file.
-    fn fills_what_reverting_drops(&self, earlier: &Past<'_>) -> Option<TableName> {
+    fn fills_what_reverting_drops(&self, earlier: &Past) -> Option<TableName> {
         let inverses = earlier.statements().into_iter().filter_map(|statement| statement.rollback.as_ref());
         let row_changes =
             self.statements().into_iter().filter(|it| it.rows().is_some() && !self.plan.files.all.is_empty());
@@ -93,31 +93,35 @@ fn objects_of<'p>(statements: impl IntoIterator<Item = &'p PlannedStatement>) ->
     statements.into_iter().flat_map(|it| it.effect.names.iter().chain(&it.effect.tables)).collect()
 }
 
-/// The run `wanted`, or else the last one that has changed something. `runs` are all that have ended, the last one first.
+/// The run `wanted`, or else the last one that has changed something. No run that has ended before it is read.
 ///
 /// # Errors
 /// There is no such run (exit 2), or it must not be reverted (exit 3).
-pub(crate) async fn revertible<'r>(
-    journal: &mut Journal,
-    runs: &'r [RunRow],
-    wanted: Option<&str>,
-) -> Result<Past<'r>, Failure> {
-    let mut later: Vec<Past<'_>> = Vec::new();
-    for row in runs {
-        match Past::of(journal, row).await? {
-            Some(past) if wanted.is_none_or(|id| id == row.id) => {
-                refuse(&past, &later, wanted.is_some())?;
-                return Ok(past);
+pub(crate) async fn revertible(journal: &mut Journal, wanted: Option<&str>) -> Result<Past, Failure> {
+    const IDS_AT_ONCE: usize = 1000;
+    let mut later: Vec<Past> = Vec::new();
+    'search: for first in (0..).step_by(IDS_AT_ONCE) {
+        let ids = journal.ended_ids(first..first + IDS_AT_ONCE).await?;
+        for id in &ids {
+            let Some(row) = journal.run(id).await? else { continue };
+            match Past::of(journal, row).await? {
+                Some(past) if wanted.is_none_or(|wanted| wanted == id) => {
+                    refuse(&past, &later, wanted.is_some())?;
+                    return Ok(past);
+                }
+                None if wanted == Some(id) => break 'search,
+                past => later.extend(past),
             }
-            None if wanted == Some(&row.id) => break,
-            past => later.extend(past),
+        }
+        if ids.len() < IDS_AT_ONCE {
+            break;
         }
     }
     let which = wanted.map_or_else(|| "No run has".to_owned(), |id| format!("Run {id} has not"));
     Err(Failure::usage(format!("{which} applied a statement. Nothing was changed.")).next("schema history"))
 }
 
-impl Past<'_> {
+impl Past {
     /// A sentence for each table and stored program that is no longer as the run has left it.
     pub(crate) async fn changed_since(&self, connector: &Connector) -> Result<Vec<String>, Failure> {
         Ok([self.changed_tables(connector).await?, self.changed_programs(connector).await?].concat())
@@ -178,7 +182,7 @@ impl Past<'_> {
 }
 
 /// Refuses a run that cannot be reverted safely. `later` are the runs since, newest first; `is_named`, that the user gave its id.
-fn refuse(past: &Past<'_>, later: &[Past<'_>], is_named: bool) -> Result<(), Failure> {
+fn refuse(past: &Past, later: &[Past], is_named: bool) -> Result<(), Failure> {
     let id = &past.row.id;
     let refused = |text: String| Failure::refused(format!("{text} Nothing was changed."));
     if let Some(first) = past.plan.reverts.as_ref().filter(|_| !is_named) {

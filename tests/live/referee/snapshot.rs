@@ -99,7 +99,8 @@ impl Snapshot {
         // One wait for the apply queue is enough: nobody writes while this is taken.
         conn.query_drop("SELECT 1; SET wsrep_sync_wait = 0").await?;
         conn.query_drop(format!("USE {}", quote_name(database))).await?;
-        let tables: Vec<(String, String)> = conn.query("SHOW FULL TABLES").await?;
+        let mut tables: Vec<(String, String)> = conn.query("SHOW FULL TABLES").await?;
+        tables.retain(|(name, _)| name != "galera_schema_history");
         let mut objects = BTreeMap::new();
         for (name, kind) in tables.into_iter().filter(|(name, _)| !name.starts_with(KEPT)) {
             let object = table(&mut conn, &name, &kind, ignored).await?;

@@ -51,7 +51,7 @@ impl Change {
         let mut command = Command::from(program());
         command.args(["--config", "schema.toml", self.command, "--yes"]).args(&self.arguments);
         if self.command == "apply" {
-            command.args(["--database", DATABASE, "change.sql"]);
+            command.args(["--database", DATABASE, "--accept=run-again", "change.sql"]);
         } else if self.command == "migrate" {
             command.args(["--", "mariadb", "-h{host}", "-P{port}", "--default-character-set=utf8mb4", DATABASE]);
             command.args(["-e", &self.sql]).env("MYSQL_HOME", sandbox.nodes()[0].client_home());
