@@ -14,9 +14,8 @@ use crate::dml::SessionUse;
 use crate::engine::scratch::database::ScratchDatabase;
 use crate::engine::scratch::session::{TRIAL_STATEMENT_TIMEOUT, read_only_statements, restore_trial_settings};
 use crate::plan::facts::TableName;
+use crate::server_error::TABLE_EXISTS_ERROR;
 use crate::sql::{Token, quote_text, replaced, tokens};
-
-const ER_TABLE_EXISTS: u16 = 1050;
 
 /// How far a value can be known before the run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -276,7 +275,7 @@ impl Scratch {
         {
             Ok(_) => {
                 // IF NOT EXISTS leaves a note where the table was there.
-                let was_there = |row: Row<'_>| row.get::<u16>(1).is_ok_and(|code| code == ER_TABLE_EXISTS);
+                let was_there = |row: Row<'_>| row.get::<u16>(1).is_ok_and(|code| code == TABLE_EXISTS_ERROR);
                 if created.is_some() && !self.session.query("SHOW WARNINGS").await?.iter().any(was_there) {
                     self.empty.extend(created.clone());
                     self.created.extend(created);
