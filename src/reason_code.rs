@@ -272,6 +272,7 @@ reason_codes! {
         UnseenReader "unseen-reader",
         UnseenMaintenance "unseen-maintenance",
         UnseenUndo "unseen-undo",
+        UnseenRestore "unseen-restore",
         FrozenTool "frozen-tool",
         JournalUnwritable "journal-unwritable",
     }

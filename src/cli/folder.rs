@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use ignore::WalkBuilder;
+use memchr::memmem::find;
 
 use super::beside::read_migration;
 use super::terminal::output;
 use crate::config::read_file;
 use crate::failure::Failure;
-use crate::migration::{Folder, Selection, Text, journal_name, program};
+use crate::migration::{Folder, Selection, Text, is_sql, journal_name};
 
 /// How many of the files that are left out for one reason are named.
 const MOST_NAMED: usize = 8;
@@ -22,16 +23,20 @@ pub(super) fn migrations(folders: &[PathBuf], selection: &Selection) -> Result<V
     };
     let mut paths = BTreeMap::<String, PathBuf>::new();
     for folder in folders {
-        for (name, path) in files_in(folder)? {
-            if !selection.excludes(&name) && is_master_changelog(&path) {
-                return Err(refused(format!("`{name}` is a changelog of Liquibase, which decides what runs."))
-                    .hint("Let Liquibase run it: `schema migrate -- liquibase update`.")
-                    .hint(format!(
-                        "To run all SQL files in the order of their names, add `exclude = [{name:?}]` under `[migrations]` in \
-                         schema.toml."
-                    )));
-            }
-            if paths.insert(name.clone(), path).is_some() && journal_name(&name).to_lowercase().ends_with(".sql") {
+        let files = files_in(folder)?;
+        let deciding = |(name, path): (String, PathBuf)| Some((name, framework_deciding_by(&path)?));
+        let mut beside =
+            files.iter().cloned().chain(files_naming(folder)).filter(|(name, _)| !selection.excludes(name));
+        if let Some((name, (framework, command))) = beside.find_map(deciding) {
+            return Err(refused(format!("`{name}` is a file of {framework}, which decides what runs."))
+                .hint(format!("Let {framework} run it: `schema migrate -- {command}`."))
+                .hint(format!(
+                    "To run all SQL files in the order of their names, add `exclude = [{name:?}]` under `[migrations]` in \
+                     schema.toml."
+                )));
+        }
+        for (name, path) in files {
+            if paths.insert(name.clone(), path).is_some() && is_sql(&name) {
                 return Err(refused(format!("Two of them have a file `{name}`.")));
             }
         }
@@ -63,7 +68,58 @@ fn files_in(folder: &Path) -> Result<Vec<(String, PathBuf)>, Failure> {
     Ok(files)
 }
 
-fn is_master_changelog(path: &Path) -> bool {
-    program(&path.to_string_lossy()).is_some_and(|it| matches!(it.language, "XML" | "YAML" | "JSON"))
-        && read_file(path).is_ok_and(|bytes| memchr::memmem::find(&bytes, b"databaseChangeLog").is_some())
+/// The changelogs and settings in the two folders above, as far as they name this one.
+fn files_naming(folder: &Path) -> Vec<(String, PathBuf)> {
+    let (folder, mut found) = (folder.canonicalize().unwrap_or_default(), Vec::new());
+    let own_name = folder.file_name().unwrap_or_default().as_encoded_bytes();
+    for (above, prefix) in folder.ancestors().skip(1).zip(["../", "../../"]) {
+        for path in above.read_dir().into_iter().flatten().flatten().map(|entry| entry.path()) {
+            if framework_deciding_by(&path).is_some() && read_file(&path).is_ok_and(|it| find(&it, own_name).is_some())
+            {
+                found.push((format!("{prefix}{}", path.file_name().unwrap_or_default().display()), path));
+            }
+        }
+    }
+    found
+}
+
+/// The framework and its command, if the file is a master changelog of Liquibase, or changes which files Flyway takes.
+fn framework_deciding_by(path: &Path) -> Option<(&'static str, &'static str)> {
+    const FLYWAY_KEYS: [&str; 5] =
+        ["target", "cherryPick", "MigrationPrefix", "MigrationSeparator", "MigrationSuffixes"];
+    let text = || read_file(path).map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).unwrap_or_default();
+    let is_deciding = |line: &str| {
+        let key = line.split_once('=').map_or("", |(key, _)| key.trim());
+        !key.starts_with('#') && FLYWAY_KEYS.iter().any(|it| key.ends_with(it))
+    };
+    match (path.file_stem()?.to_str()?, path.extension()?.to_str()?.to_lowercase().as_str()) {
+        ("flyway", "conf" | "toml") => text().lines().any(is_deciding).then_some(("Flyway", "flyway migrate")),
+        (_, "xml" | "yaml" | "yml" | "json" | "groovy") if path.is_file() => {
+            text().contains("databaseChangeLog").then_some(("Liquibase", "liquibase update"))
+        }
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_that_decides_what_runs_is_found_in_the_folder_and_above_it() {
+        for (name, text, is_refused) in [
+            ("master.yaml", "databaseChangeLog:\n- include: {file: changes/V1__a.sql}", true),
+            ("master.yaml", "databaseChangeLog:\n- include: {file: other/V1__a.sql}", false),
+            ("changes/master.groovy", "databaseChangeLog {}", true),
+            ("changes/flyway.conf", "flyway.target=1", true),
+            ("flyway.conf", "flyway.locations=filesystem:changes\n# flyway.target=1", false),
+        ] {
+            let root = tempfile::tempdir().unwrap();
+            let folder = root.path().join("changes");
+            std::fs::create_dir(&folder).unwrap();
+            std::fs::write(folder.join("V1__a.sql"), "DO 1;").unwrap();
+            std::fs::write(root.path().join(name), text).unwrap();
+            assert_eq!(migrations(&[folder], &Selection::default()).is_err(), is_refused, "{name}: {text}");
+        }
+    }
 }

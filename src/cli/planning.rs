@@ -239,13 +239,24 @@ impl RequestArgs {
         }
         let placeholders = self.placeholders.iter().cloned().collect();
         texts = apply_framework(texts, self.input.folder().is_some(), self.framework, &config, &placeholders);
-        // Flyway does not record such a script, so that it can run once it is switched on.
+        if let Some((name, file)) = Text::disputed_property(&texts) {
+            return Err(Failure::usage(format!(
+                "{file} gives the property `{name}` another value than an earlier changelog, and Liquibase may keep the first. \
+                 Nothing was changed."
+            ))
+            .hint(format!("Rename one of them, or add `--placeholder {name}=VALUE`.")));
+        }
+        if !self.down {
+            texts = texts.into_iter().flat_map(Text::into_changesets).collect();
+        }
+        // Neither Flyway nor Liquibase records such a migration, so that it can run once it is switched on.
         if self.once || self.input.folder().is_some() {
             for text in texts.extract_if(.., |text| text.is_switched_off()) {
-                output::note(&format!("Left out, because its `shouldExecute` is false: {}.", text.name));
+                let why = if text.changeset.is_some() { "Liquibase skips it" } else { "its `shouldExecute` is false" };
+                output::note(&format!("Left out, because {why}: {}.", text.name));
             }
         }
-        Ok(if self.down { texts } else { texts.into_iter().flat_map(Text::into_changesets).collect() })
+        Ok(texts)
     }
 }
 

@@ -60,8 +60,9 @@ impl<'a> Folder<'a> {
         let (sql, others): (Vec<&str>, Vec<&str>) = names.iter().partition(|name| is_sql(name));
         // Tools keep notes in JSON and YAML beside the migrations.
         let is_code = |name: &&&str| {
-            program(name).is_some_and(|program| !matches!(program.language, "JSON" | "YAML"))
-                && name.rsplit_once('.').is_some_and(|(stem, _)| is_versioned(&in_folder(stem)))
+            let Some((stem, ending)) = name.rsplit_once('.') else { return false };
+            program(name).is_some_and(|it| !matches!(it.language, "JSON" | "YAML")) && is_versioned(&in_folder(stem))
+                || ["sh", "bash", "ps1", "cmd", "bat"].contains(&ending) && names::read(stem).is_flyway
         };
         if let Some(name) = others.iter().find(is_code) {
             return Err(format!(
@@ -119,19 +120,19 @@ fn doubts_of_versioned<'a>(files: &[&'a str]) -> BTreeMap<&'a str, Doubt> {
     doubts
 }
 
-/// Whether a file outside the main series is named as a framework's migration, or as one of Flyway's callbacks.
+/// Whether a file outside the main series is named as a migration, or as one of Flyway's callbacks.
 fn may_framework_run(name: &str) -> bool {
     let own_name = name.rsplit('/').next().unwrap_or(name);
     let is_callback =
         |moment| own_name.strip_prefix(moment).is_some_and(|event: &str| event.starts_with(char::is_uppercase));
     let is_migration = names::read(name).framework.is_some() && !own_name.starts_with(['v', 'B']);
-    is_migration || ["before", "after"].into_iter().any(is_callback)
+    is_migration || own_name.starts_with(char::is_numeric) || ["before", "after", "create"].into_iter().any(is_callback)
 }
 
 /// Applies Flyway's own rules to a history of its files. `all` has the baselines, which the history may lack.
 fn apply_flyway_rules<'a>(mut files: Vec<&'a str>, all: &[&'a str]) -> Vec<&'a str> {
     let own_name = |name: &'a str| unpacked(name).rsplit('/').next().unwrap_or(name);
-    let is_well_named = |name: &'a str| own_name(name).starts_with(['V', 'B', 'R']) && own_name(name).contains("__");
+    let is_well_named = |name: &'a str| own_name(name).starts_with(['V', 'B', 'R']) && names::read(name).is_flyway;
     if !files.iter().any(|name| is_well_named(name)) {
         return files;
     }
@@ -141,7 +142,17 @@ fn apply_flyway_rules<'a>(mut files: Vec<&'a str>, all: &[&'a str]) -> Vec<&'a s
             .strip_prefix('V')
             .is_some_and(|rest| !rest.trim_end_matches(".sql").contains(char::is_alphabetic))
     };
-    files.retain(|name| is_well_named(name) || has_only_version(name) || !own_name(name).starts_with(['V', 'v']));
+    files.retain(|name| is_well_named(name) || has_only_version(name));
+    // Only a file's own version counts, and not its folder's. Where two share one, the folders are all that orders them.
+    let by_own_version = |one: &&'a str, other: &&'a str| {
+        let [one, other] = [one, other].map(|name| Rank::of(own_name(name)));
+        (one.repeats, one.version(), one.is_baseline).cmp(&(other.repeats, other.version(), other.is_baseline))
+    };
+    let mut sorted = files.clone();
+    sorted.sort_by(by_own_version);
+    if sorted.windows(2).all(|pair| Rank::of(own_name(pair[1])).repeats || by_own_version(&pair[0], &pair[1]).is_lt()) {
+        files = sorted;
+    }
     let rank = |name: &str| Rank::of(unpacked(name));
     for baseline in Vec::from_iter(all.iter().copied().filter(|name| rank(name).is_baseline && !files.contains(name))) {
         let is_not_later = |name: &&str| rank(name).compare(&rank(baseline)).is_some_and(|order| order.is_le());
@@ -183,7 +194,7 @@ fn main_versioned_series<'a>(names: &[&'a str]) -> Result<Vec<&'a str>, String> 
     }
 }
 
-fn is_sql(name: &str) -> bool {
+pub(crate) fn is_sql(name: &str) -> bool {
     unpacked(name).rsplit_once('.').is_some_and(|(_, ending)| ending.eq_ignore_ascii_case("sql"))
 }
 
@@ -214,6 +225,9 @@ mod tests {
         for (names, expected) in [
             ("V10__c.sql R__v.sql V2__b.SQL U2__b.sql README.md", "V2__b.SQL V10__c.sql R__v.sql |"),
             ("b/V1__a.sql a/V2__b.sql.gz afterMigrate.sql", "b/V1__a.sql a/V2__b.sql.gz afterMigrate.sql? |"),
+            ("1.0/V2__a.sql 2.0/V1__b.sql 1.0/notes.sql", "2.0/V1__b.sql 1.0/V2__a.sql | 1.0/notes.sql"),
+            ("1.0/V1__a.sql 1.0/afterMigrateError.sql", "1.0/V1__a.sql 1.0/afterMigrateError.sql? |"),
+            ("V1__a.sql 2_seed.sql r__x.sql V2-1__b.sql", "V1__a.sql 2_seed.sql? r__x.sql? | V2-1__b.sql"),
             ("B2__all.sql V1__a.sql V3__b.sql", "V1__a.sql B2__all.sql V3__b.sql |"),
             ("V1__a.sql V3_x.sql v4__y.sql V5.sql", "V1__a.sql V5.sql | V3_x.sql v4__y.sql"),
             (
@@ -247,6 +261,7 @@ mod tests {
             ("mysql/1_a.sql sqlite/1_a.sql", "`mysql/1_a.sql` and `sqlite/1_a.sql` lie"),
             ("1_a.sql 2_b.go", "`2_b.go` is a migration"),
             ("V1__a.sql V2__b.java", "`V2__b.java` is a migration"),
+            ("V1__a.sql V2__b.sh", "`V2__b.sh` is a migration"),
             ("notes.txt", "no SQL file"),
         ] {
             assert!(ordered(names).as_ref().is_err_and(|why| why.contains(expected)), "{names}: {:?}", ordered(names));

@@ -37,7 +37,7 @@ use std::ops::Range;
 
 pub(crate) use self::binary_literals::with_hexadecimal_literals;
 pub(crate) use self::changesets::CHANGESET_MARK;
-pub(crate) use self::folder::{Doubt, Folder, Selection, journal_name};
+pub(crate) use self::folder::{Doubt, Folder, Selection, is_sql, journal_name};
 pub(crate) use self::for_tests::for_tests;
 use self::framework::layout::{self, Layout, Section};
 use self::framework::lines::{self, Line};

@@ -95,6 +95,10 @@ fn each_way_is_read_by_itself() {
         for saved in
             [text.replace('\n', " \t\r\n"), text.to_uppercase(), format!("\u{feff}\n{}", text.replace("\n-", "\n  -"))]
         {
+            // Liquibase takes this mark only at the beginning of a line.
+            if saved.contains("  --ignoreLines") {
+                continue;
+            }
             let plain = |text: &str| text.to_uppercase().split_whitespace().collect::<String>();
             for (way, expected) in
                 [(Direction::Up, up), (Direction::Down, down)].into_iter().filter(|_| !text.contains("-->"))

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use sha2::{Digest, Sha256};
 
+use super::framework::placeholder;
 use super::{Direction, FileSummary, MigrationFile, Reading, Unreadable, flyway};
 use crate::sql::{Dialect, Source, Statement, is_secret_variable_name, secrets};
 
@@ -39,6 +40,8 @@ pub struct Changeset {
     pub(super) range: Range<usize>,
     pub(crate) runs_always: bool,
     pub(crate) runs_on_change: bool,
+    /// Liquibase neither runs nor records it.
+    pub(super) is_skipped: bool,
 }
 
 impl Text {
@@ -104,25 +107,29 @@ impl Text {
 
     /// Lets the checksum of a repeatable file depend on the placeholders that it uses, so that it runs again when one changes.
     pub(crate) fn add_placeholders_to_checksum(&mut self) {
-        let Some(id) = self.id.as_mut().filter(|id| super::Rank::of(&id.name).repeats) else { return };
-        let text = Source::new(&self.bytes).text().to_owned();
-        let filled =
-            self.reading.values.iter().fold(text, |text, (name, value)| text.replace(&format!("${{{name}}}"), value));
-        *id = FileId::new(id.name.clone(), filled.as_bytes());
+        if let Some((id, text)) = self.id.clone().zip(self.repeatable_with_placeholders()) {
+            self.id = Some(FileId::new(id.name, placeholder::filled(&text, &self.reading.values).as_bytes()));
+        }
+    }
+
+    /// Its text, if it is a repeatable file in which Flyway replaces placeholders.
+    fn repeatable_with_placeholders(&self) -> Option<String> {
+        let repeats = self.id.as_ref().is_some_and(|id| super::Rank::of(&id.name).repeats);
+        (repeats && flyway::script_config(&self.name, "", &self.reading).has_placeholders)
+            .then(|| Source::new(&self.bytes).text().to_owned())
     }
 
     /// Whether its framework runs it each time. Flyway does so with a repeatable file that names the time of the run.
     pub(crate) fn runs_always(&self) -> bool {
-        let repeats = self.id.as_ref().is_some_and(|id| super::Rank::of(&id.name).repeats);
         self.changeset.as_ref().is_some_and(|it| it.runs_always)
-            || repeats && memchr::memmem::find(&self.bytes, b"${flyway:timestamp}").is_some()
+            || self.repeatable_with_placeholders().is_some_and(|it| it.to_lowercase().contains("${flyway:timestamp}"))
     }
 
-    /// Whether Flyway's settings for it say that it is not to run.
+    /// Whether Flyway's settings for it, or the attributes of a changeset, say that it is not to run.
     pub(crate) fn is_switched_off(&self) -> bool {
         let is_flyway = self.reading.framework.is_none_or(|framework| framework == super::Framework::Flyway);
         let config = flyway::script_config(&self.name, "", &self.reading);
-        is_flyway && !config.runs && config.fault.is_none()
+        is_flyway && !config.runs && config.fault.is_none() || self.changeset.as_ref().is_some_and(|it| it.is_skipped)
     }
 }
 

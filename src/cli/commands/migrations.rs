@@ -49,7 +49,7 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     let texts = folder::migrations(&args.folder, &config.selection)?;
     let placeholders = args.placeholders.iter().cloned().collect();
     let texts = apply_framework(texts, true, args.framework, &config, &placeholders);
-    let texts = Vec::from_iter(texts.into_iter().flat_map(Text::into_changesets));
+    let texts = Vec::from_iter(texts.into_iter().flat_map(Text::into_changesets).filter(|it| !it.is_switched_off()));
     let all = crate::cli::block_on(async {
         let settings = global.settings(&args.connection)?;
         let connector = global.connect(&settings).await?;

@@ -2,6 +2,7 @@
 //!
 //! Source: `AbstractFormattedChangeLogParser` and `DatabaseList` of Liquibase 4.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use super::layout::{Layout, Turn};
@@ -12,8 +13,15 @@ use crate::migration::{Cause, Direction, Obstacle};
 const USE_UPDATE_SQL_ADVICE: &str = "Let Liquibase print the SQL (`liquibase update-sql`), and apply that.";
 const NO_ROLLBACK: &str =
     "This changeset has no `--rollback`. Add one; `--rollback empty` says that nothing is to be undone.";
-const ROLLBACK_IN_OTHER_CHANGESET: &str = "Another changeset undoes this one. Let Liquibase print the SQL (`liquibase rollback-sql`), \
+const ROLLBACK_ELSEWHERE: &str = "Another changeset or file undoes this one. Let Liquibase print the SQL (`liquibase rollback-sql`), \
                          and apply that.";
+const STRIPPED_COMMENT: &str = "This changeset has an executable comment, which Liquibase would strip and a server would run. Remove \
+                                the comment, or add `stripComments:false`.";
+const SAME_KEY: &str =
+    "An earlier changeset of this file has the same author and id, which Liquibase refuses. Change one of them.";
+/// The systems that Liquibase 4 knows without an extension, and those of its makers' extensions. It refuses any other name.
+const SYSTEMS: &str = "all none asany db2 db2i db2z derby edb firebird h2 hsqldb informix ingres mariadb mssql mysql oracle postgresql \
+                       cockroachdb snowflake sqlite sybase bigquery cassandra databricks hana mongodb redshift teradata vertica yugabytedb";
 const MALFORMED: &str = "This is no mark that Liquibase takes, so it is not clear which statements run. Correct it.";
 const SQL_BEFORE_FIRST_CHANGESET: &str = "Statements stand before the first changeset, and Liquibase would skip them. Begin the file with \
                             `--liquibase formatted sql`, or add `--framework plain`.";
@@ -33,9 +41,23 @@ pub(crate) fn is_changeset(line: &Line<'_>) -> bool {
     rest.starts_with(char::is_whitespace) && !rest.contains("::") && words(rest).iter().all(is_pair)
 }
 
-/// The `author:id` of a line that begins a changeset.
-pub(crate) fn author_and_id(line: &Line<'_>) -> String {
-    directive(line).and_then(|(_, rest)| Some(words(rest).first()?.replace('"', ""))).unwrap_or_default()
+/// What the first line of a changeset says of it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Head {
+    /// `author:id`.
+    pub(crate) key: String,
+    pub(crate) runs_always: bool,
+    pub(crate) runs_on_change: bool,
+    /// It is switched off, or for another database system.
+    pub(crate) is_skipped: bool,
+}
+
+impl Head {
+    /// `None` unless the line begins a changeset.
+    pub(crate) fn of(line: &Line<'_>) -> Option<Self> {
+        let (_, rest) = directive(line).filter(|(word, _)| word == "changeset" && !line.is_quoted)?;
+        Some(Changeset::read(line.span(), rest)?.head)
+    }
 }
 
 /// The first word of a comment in lower case, and what follows it.
@@ -60,9 +82,8 @@ fn words(text: &str) -> Vec<&str> {
 #[derive(Debug, Default)]
 struct Changeset {
     line: Range<usize>,
-    repeats: bool,
-    /// It is switched off, or for another database system.
-    is_skipped: bool,
+    head: Head,
+    keeps_comments: bool,
     delimiter: Option<String>,
     rollback_delimiter: Option<String>,
     doubt: Option<Obstacle>,
@@ -72,9 +93,14 @@ struct Changeset {
 impl Changeset {
     /// Reads what stands after the word `changeset`; `None` where `AUTHOR:ID` is missing.
     fn read(line: Range<usize>, rest: &str) -> Option<Self> {
-        let (_, after_author) = rest.split_once(':').filter(|_| rest.starts_with(char::is_whitespace))?;
-        let mut changeset = Self { line, ..Self::default() };
-        for word in words(after_author).get(1..)? {
+        let (author, after_author) = rest.split_once(':').filter(|_| rest.starts_with(char::is_whitespace))?;
+        let words = words(after_author);
+        let (id, attributes) = words.split_first()?;
+        let head = Head { key: format!("{}:{id}", author.trim()).replace('"', ""), ..Head::default() };
+        // Liquibase finds an attribute anywhere in the line, as in `a:1,dbms:oracle`.
+        let doubt = (id.contains(',') && id.contains(':')).then(|| Obstacle::new(line.clone(), Cause::Text, MALFORMED));
+        let mut changeset = Self { line, head, doubt, ..Self::default() };
+        for word in attributes {
             if let Err((cause, why)) = changeset.apply_attribute(word) {
                 changeset.doubt.get_or_insert(Obstacle::new(changeset.line.clone(), cause, why));
             }
@@ -87,15 +113,18 @@ impl Changeset {
             (cause, format!("The attribute `{word}` of this changeset is not understood. {USE_UPDATE_SQL_ADVICE}"))
         };
         let (key, value) = word.split_once(':').unwrap_or((word, ""));
-        let value = value.trim_matches('"');
+        let (written, value) = (value, value.trim_matches('"'));
         // A value from elsewhere is no mistake.
         let wrong = || unknown(if value.contains("${") { Cause::Condition } else { Cause::Text });
-        let switch = || value.to_ascii_lowercase().parse::<bool>().map_err(|_| wrong());
+        // Liquibase takes `"true"` in quotes for false.
+        let switch = || written.to_ascii_lowercase().parse::<bool>().map_err(|_| wrong());
         let delimiter = || plain_delimiter(value).ok_or_else(|| unknown(Cause::Condition));
         match key.to_ascii_lowercase().as_str() {
-            "runalways" | "runonchange" => self.repeats |= switch()?,
-            "ignore" => self.is_skipped |= switch()?,
-            "dbms" => self.is_skipped |= !is_for_mariadb(value).ok_or_else(wrong)?,
+            "runalways" => self.head.runs_always = switch()?,
+            "runonchange" => self.head.runs_on_change = switch()?,
+            "stripcomments" => self.keeps_comments = !switch()?,
+            "ignore" => self.head.is_skipped |= switch()?,
+            "dbms" => self.head.is_skipped |= !is_for_mariadb(value).ok_or_else(wrong)?,
             "enddelimiter" | "rollbackenddelimiter" if value.is_empty() => {}
             "enddelimiter" => self.delimiter = Some(delimiter()?),
             "rollbackenddelimiter" => self.rollback_delimiter = Some(delimiter()?),
@@ -106,7 +135,7 @@ impl Changeset {
                 );
                 return Err((Cause::Condition, why));
             }
-            "splitstatements" | "rollbacksplitstatements" | "stripcomments" | "runintransaction" | "failonerror" => {
+            "splitstatements" | "rollbacksplitstatements" | "runintransaction" | "failonerror" => {
                 switch()?;
             }
             "logicalfilepath" => {}
@@ -124,14 +153,24 @@ impl Changeset {
         Ok(())
     }
 
-    fn add_to_layout(self, layout: &mut Layout, of_all: Option<&Obstacle>) {
-        let direction = if self.is_skipped { Direction::Elsewhere } else { Direction::Up };
-        let doubt = self.doubt.or_else(|| of_all.cloned()).filter(|_| !self.is_skipped);
-        layout.begin_section(self.line.clone(), direction, self.repeats, doubt);
+    /// `text` ends with the changeset.
+    fn add_to_layout(mut self, text: &str, layout: &mut Layout, of_all: Option<&Obstacle>) {
+        let body = text[self.line.end..].lines().map(str::trim).filter(|it| !it.is_empty() && !it.starts_with("--"));
+        let mut body = body.peekable();
+        if body.peek().is_none() && !self.head.is_skipped {
+            // A condition can halt the changesets that follow.
+            layout.faults.extend(self.doubt.clone().filter(|doubt| doubt.cause == Cause::Condition));
+        }
+        if !self.keeps_comments && body.any(|line| line.contains("/*!") || line.contains("/*M!")) {
+            self.doubt.get_or_insert(Obstacle::new(self.line.clone(), Cause::Condition, STRIPPED_COMMENT));
+        }
+        let direction = if self.head.is_skipped { Direction::Elsewhere } else { Direction::Up };
+        let doubt = self.doubt.or_else(|| of_all.cloned()).filter(|_| !self.head.is_skipped);
+        layout.begin_section(self.line.clone(), direction, self.head.runs_always || self.head.runs_on_change, doubt);
         let or_usual = |delimiter: Option<String>| (self.line.clone(), delimiter.unwrap_or_else(|| ";".to_owned()));
         layout.cuts.push(or_usual(self.delimiter));
         layout.rollback.cuts.push(or_usual(self.rollback_delimiter));
-        if !self.has_rollback && !self.is_skipped {
+        if !self.has_rollback && !self.head.is_skipped {
             layout.rollback.missing.push(Obstacle::new(self.line, Cause::Text, NO_ROLLBACK));
         }
     }
@@ -139,11 +178,11 @@ impl Changeset {
     fn add_rollback(&mut self, text: &str, sql: Range<usize>, layout: &mut Layout) {
         let written = text[sql.clone()].trim().to_ascii_lowercase();
         self.has_rollback |= !written.is_empty();
-        if self.is_skipped || matches!(written.trim_end_matches(';'), "" | "empty" | "not required") {
+        if self.head.is_skipped || matches!(written.trim_end_matches(';'), "" | "empty" | "not required") {
             return;
         }
         if written.starts_with("changeset") {
-            layout.rollback.missing.push(Obstacle::new(sql.clone(), Cause::Text, ROLLBACK_IN_OTHER_CHANGESET));
+            layout.rollback.missing.push(Obstacle::new(sql.clone(), Cause::Text, ROLLBACK_ELSEWHERE));
         }
         layout.rollback.texts.push(sql);
     }
@@ -154,8 +193,7 @@ impl Changeset {
 fn is_for_mariadb(systems: &str) -> Option<bool> {
     let systems = systems.to_ascii_lowercase();
     let names: Vec<&str> = systems.split(',').map(str::trim).collect();
-    let is_name =
-        |name: &&str| !name.is_empty() && name.chars().all(|char| char.is_ascii_alphanumeric() || "!_-".contains(char));
+    let is_name = |name: &&str| SYSTEMS.split_whitespace().any(|known| known == name.trim_start_matches('!'));
     let has = |name| names.contains(&name);
     let is_named = has("mariadb") || names.iter().all(|name| name.starts_with('!'));
     names.iter().all(is_name).then(|| has("all") || is_named && !has("none") && !has("!mariadb"))
@@ -185,6 +223,7 @@ pub(crate) fn layout(text: &str, lines: &[Line<'_>], evidence: Evidence) -> Layo
     let mut layout = Layout::default();
     let mut blocks = rollback_blocks(text).into_iter().peekable();
     let (mut open, mut of_all): (Option<Changeset>, Option<Obstacle>) = (None, None);
+    let mut keys = BTreeSet::new();
     // An empty line after the last one takes the blocks that are left.
     let last = Line { start: text.len(), text: "", is_quoted: false };
     for (number, line) in lines.iter().chain([&last]).enumerate() {
@@ -203,7 +242,11 @@ pub(crate) fn layout(text: &str, lines: &[Line<'_>], evidence: Evidence) -> Layo
             "changeset" if line.is_quoted => layout.faults.push(fault(marks::QUOTED_MARK)),
             "changeset" => match Changeset::read(span.clone(), rest) {
                 Some(next) => {
-                    open.replace(next).into_iter().for_each(|done| done.add_to_layout(&mut layout, of_all.as_ref()))
+                    let is_repeated = !next.head.is_skipped && !keys.insert(next.head.key.clone());
+                    layout.faults.extend(is_repeated.then(|| fault(SAME_KEY)));
+                    if let Some(done) = open.replace(next) {
+                        done.add_to_layout(&text[..span.start], &mut layout, of_all.as_ref());
+                    }
                 }
                 None => layout.faults.push(fault(MALFORMED)),
             },
@@ -216,14 +259,15 @@ pub(crate) fn layout(text: &str, lines: &[Line<'_>], evidence: Evidence) -> Layo
                 let sql = span.end - rest.trim_start().len()..span.end;
                 open.iter_mut().for_each(|changeset| changeset.add_rollback(text, sql.clone(), &mut layout));
             }
+            "rollbacksqlfile" => layout.rollback.missing.push(fault(ROLLBACK_ELSEWHERE)),
             "preconditions" | "precondition" => {
                 let doubt = open.as_mut().map_or(&mut of_all, |changeset| &mut changeset.doubt);
                 doubt.get_or_insert(condition("Only Liquibase knows whether this changeset runs: it has a condition."));
             }
-            "include" | "includeall" if rest.contains("file:") || rest.contains("path:") => {
+            "include" | "includeall" if ["file:", "path:"].iter().any(|key| rest.to_lowercase().contains(key)) => {
                 layout.faults.push(condition("This line includes other files."));
             }
-            "property" => record_property(rest, &mut layout),
+            "property" => record_property(rest, &text[..span.start], &mut layout),
             _ => {}
         }
     }
@@ -236,7 +280,7 @@ pub(crate) fn layout(text: &str, lines: &[Line<'_>], evidence: Evidence) -> Layo
         }
         (Some(_), _) => (Direction::Elsewhere, None),
     };
-    open.into_iter().for_each(|done| done.add_to_layout(&mut layout, of_all.as_ref()));
+    open.into_iter().for_each(|done| done.add_to_layout(text, &mut layout, of_all.as_ref()));
     layout.begin_section(0..0, direction, false, doubt);
     layout.turns.rotate_right(1);
     let foreign = lines.iter().filter(|line| !line.is_quoted && evidence != Evidence::Setting);
@@ -253,10 +297,15 @@ const NO_CHANGESET: &str =
 
 /// What `--ignoreLines` in the first of `lines` leaves out; `None` where its argument is not understood.
 fn ignored(text: &str, lines: &[Line<'_>], argument: &str) -> Option<Range<usize>> {
-    let from = lines.first()?.span().end;
-    let argument = argument.trim().strip_prefix(':')?.trim();
+    // Liquibase takes a mark that is indented, or has a space after its colon, for a comment.
+    let is_indented = |line: &Line<'_>| text[..line.start].ends_with([' ', '\t']);
+    let from = lines.first().filter(|line| !is_indented(line))?.span().end;
+    let argument = argument.trim_end().strip_prefix(':')?;
     if argument.eq_ignore_ascii_case("start") {
         let end = lines.iter().find(|line| line.words().replace(' ', "") == "ignorelines:end");
+        if end.is_some_and(|line| is_indented(line) || line.words() != "ignorelines:end") {
+            return None;
+        }
         return Some(from..end.map_or(text.len(), |line| line.span().end));
     }
     // The rest of its own line comes first.
@@ -264,22 +313,28 @@ fn ignored(text: &str, lines: &[Line<'_>], argument: &str) -> Option<Range<usize
     Some(from..from + text[from..].split_inclusive('\n').take(count).map(str::len).sum::<usize>())
 }
 
-/// Notes `--property name:N value:V`. The first value of a name counts. One that depends on a context must be given.
-fn record_property(rest: &str, layout: &mut Layout) {
+/// Notes `--property name:N value:V`, which stands after the text `before`. The first value of a name counts. The user must give one that
+/// depends on a context, that is used before its line, or that `global:false` defines again.
+fn record_property(rest: &str, before: &str, layout: &mut Layout) {
     let rest = rest.replace(": ", ":");
-    let (mut name, mut value, mut is_certain) = (None, None, true);
+    let (mut name, mut value, mut is_certain, mut is_local) = (None, None, true, false);
     for (key, written) in rest.split_whitespace().map(|word| word.split_once(':').unwrap_or((word, ""))) {
         match key.to_ascii_lowercase().as_str() {
             "name" => name = Some(written),
             "value" => value = Some(written),
-            "dbms" if is_for_mariadb(written) == Some(false) => return,
-            "dbms" | "global" => {}
+            "dbms" => match is_for_mariadb(written) {
+                Some(false) => return,
+                known => is_certain &= known.is_some(),
+            },
+            "global" => is_local = written.eq_ignore_ascii_case("false"),
             _ => is_certain = false,
         }
     }
     if let Some(name) = name {
+        is_certain &= !before.contains(&format!("${{{name}}}"));
         let value = value.filter(|value| is_certain && !value.contains("${") && !value.starts_with('"'));
-        layout.properties.entry(name.to_ascii_lowercase()).or_insert(value.map(ToOwned::to_owned));
+        let first = layout.properties.entry(name.to_ascii_lowercase()).or_insert(value.map(ToOwned::to_owned));
+        first.take_if(|first| is_local && Some(first.as_str()) != value);
     }
 }
 
@@ -324,10 +379,18 @@ mod tests {
             (" a:1 failOnError:true", false, None, false, None),
             (" a:1 ignore: true", false, None, false, Some(Cause::Text)),
             (" a:1 dbms:mysql, mariadb", false, None, false, Some(Cause::Text)),
+            (" a:1 ignore:\"true\"", false, None, false, Some(Cause::Text)),
+            (" a:1,dbms:oracle", false, None, false, Some(Cause::Text)),
+            (" a:1 dbms:mariab", false, None, false, Some(Cause::Text)),
             (" a:1 runOrder:last", false, None, false, Some(Cause::Text)),
         ] {
             let it = Changeset::read(0..0, rest).unwrap();
-            let found = (it.repeats, it.delimiter.as_deref(), it.is_skipped, it.doubt.map(|doubt| doubt.cause));
+            let found = (
+                it.head.runs_on_change,
+                it.delimiter.as_deref(),
+                it.head.is_skipped,
+                it.doubt.map(|doubt| doubt.cause),
+            );
             assert_eq!(found, (repeats, delimiter, is_skipped, doubt), "{rest}");
         }
     }

@@ -139,6 +139,12 @@ impl Scene<'_> {
     }
 }
 
+/// A text with the values of its `${name}`s, as far as they are known.
+pub(crate) fn filled(text: &str, values: &BTreeMap<String, String>) -> String {
+    let known = find(text).filter(|(span, _)| text[span.clone()].starts_with("${"));
+    crate::sql::spliced(text, known.filter_map(|(span, name)| Some((span, value_of(values, name)?))))
+}
+
 /// The value of a name, in any case.
 pub(super) fn value_of<'v>(values: &'v BTreeMap<String, String>, name: &str) -> Option<&'v str> {
     let in_any_case = || values.iter().find(|(known, _)| known.eq_ignore_ascii_case(name)).map(|(_, value)| value);
