@@ -6,6 +6,7 @@ use std::ops::ControlFlow;
 
 use sqlparser::ast::{BinaryOperator, Expr, Ident, InTarget, Value, visit_expressions_mut};
 
+use super::chunks::{KeyColumn, KeyKind};
 use super::parser::{column_of, name, targets};
 use super::tree::{Tree, conjuncts};
 use crate::sql::Dialect;
@@ -92,14 +93,42 @@ impl Selection {
         self.conditions == other.conditions
     }
 
+    /// Whether the condition gives each column of a unique key one value. A number can equal many texts, so it does not count there.
+    pub(crate) fn finds_one_row(&self, key: &[KeyColumn]) -> bool {
+        key.iter().all(|column| {
+            let values = Vec::from_iter(self.matches.get(&column.name.to_lowercase()).into_iter().flatten());
+            !column.nullable
+                && matches!(
+                    (&values[..], column.kind),
+                    ([Constant::Integer(_)], KeyKind::Number) | ([Constant::Digits(_) | Constant::Word(_)], _)
+                )
+        })
+    }
+
+    /// A selection that is apart from another only if both this one and the `other` are.
+    pub(crate) fn or(mut self, other: &Self) -> Self {
+        self.matches.retain(|column, taken| {
+            let is_kept = !self.stores.contains_key(column) && !other.stores.contains_key(column);
+            other.matches.get(column).filter(|_| is_kept).map(|more| taken.extend(more.iter().cloned())).is_some()
+        });
+        self
+    }
+
     /// Whether a `later` statement takes no row that this one takes, neither as it was nor as this one leaves it.
     pub(crate) fn is_apart_from(&self, later: &Self) -> bool {
         later.matches.iter().any(|(column, wanted)| {
             let is_unwanted = |value: &Constant| wanted.iter().all(|it| it.differs_from(value));
-            self.matches.get(column).is_some_and(|taken| taken.iter().all(is_unwanted))
+            self.matches.get(column).is_some_and(|taken| taken.is_disjoint(wanted) && samples(taken).all(is_unwanted))
                 && self.stores.get(column).is_none_or(|stored| stored.as_ref().is_some_and(is_unwanted))
         })
     }
+}
+
+/// One constant of each kind. Apart from being equal, two constants differ or not by their kinds.
+fn samples(all: &BTreeSet<Constant>) -> impl Iterator<Item = &Constant> {
+    [Constant::Null, Constant::Integer(i64::MIN), Constant::Digits(i64::MIN), Constant::Word(String::new())]
+        .into_iter()
+        .filter_map(|least| all.range(least..).next())
 }
 
 /// A condition with the columns of `table` in lower case and unqualified. In a subquery that could name another column.
@@ -120,6 +149,27 @@ fn spelled_alike(condition: &Expr, table: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_row_is_named_only_by_values_of_its_whole_key() {
+        let key = [("id", KeyKind::Number), ("Code", KeyKind::Bytes)].map(|(name, kind)| KeyColumn {
+            name: name.to_owned(),
+            kind,
+            nullable: false,
+            descending: false,
+        });
+        for (condition, is_one) in [
+            ("id = 1 AND code = 'a' AND n > 5", true),
+            ("id = 1", false),
+            ("id = 1 AND code = 0", false),
+            ("id IN (1, 2) AND code = 'a'", false),
+            ("id = 1 AND code = 'a' OR n = 1", false),
+        ] {
+            let selection =
+                Selection::of(&format!("DELETE FROM t WHERE {condition}"), Dialect::new("10.11.19".parse().unwrap()));
+            assert_eq!(selection.unwrap().finds_one_row(&key), is_one, "{condition}");
+        }
+    }
     use crate::sql::ServerVersion;
 
     fn selection(sql: &str) -> Selection {

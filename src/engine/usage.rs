@@ -14,9 +14,7 @@ use crate::engine::runtime::away;
 use crate::failure::Failure;
 use crate::plan::facts::TableName;
 use crate::sql::Dialect;
-use crate::usage::{
-    Blind, Counter, Finder, Holder, Log, Program, QuerySource, Seen, Thing, Usage, Use, Wanted, known_columns, lower,
-};
+use crate::usage::{Blind, Counter, Finder, Holder, Log, Program, QuerySource, Seen, Thing, Usage, Use, Wanted, lower};
 use crate::verify::{Definition, ObjectKind, Scope};
 
 /// The object whose users `schema uses` is to find.
@@ -59,14 +57,13 @@ pub fn uses<'a>(
         let seen = programs(&mut session, dialect).await.map_err(unseen)?;
         session.close().await;
         let (kind, thing) = resolve_asked_name(asked, &catalog, &seen.all)?;
-        let known = known_columns(&catalog);
         let mut answer = Usage { kind, name: asked.table.to_string(), ..Usage::default() };
         if let Some(member) = &asked.member {
             answer.name = format!("{}.{member}", asked.table);
         }
         let mut wanted = vec![Wanted { thing: thing.clone(), through: None }];
         for program in &seen.all {
-            let Some(how) = program.use_of(&thing, &known) else { continue };
+            let Some(how) = program.use_of(&thing, &catalog) else { continue };
             let name = program.object.to_string();
             if program.object.kind == ObjectKind::View && how == Use::Names {
                 let view = lower(&TableName::new(&program.object.database, &program.object.name));
@@ -82,7 +79,7 @@ pub fn uses<'a>(
             next: hidden.grant.clone().unwrap_or_default(),
         }));
         let digests = digests(connector, settings, &needles(&wanted)).await;
-        let mut finder = Finder::new(&wanted, &known, dialect, &asked.table.database.to_lowercase());
+        let mut finder = Finder::new(&wanted, &catalog, dialect, &asked.table.database.to_lowercase());
         digests.seen.iter().for_each(|(source, seen)| finder.match_query(seen, source));
         answer.places = digests.places;
         answer.blind.extend(digests.blind);

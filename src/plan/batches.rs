@@ -1,7 +1,8 @@
-//! Which TOI statements are sent as a batch: one after the other, with one journal entry and one comparison of the nodes for all.
+//! Which passes are sent as a batch: one after the other, with one journal entry and one comparison of the nodes for all.
 //!
-//! They create tables, change tables that are new or tiny, or change only the metadata of busy ones. Each leaves a definition
-//! that its table has not had before, so after a kill the definitions show how many have run.
+//! Its TOI statements create tables, change tables that are new or tiny, or change only the metadata of busy ones. Each leaves a
+//! definition that its table has not had before. Its row changes are small, and each keeps its own transaction and progress mark. So
+//! after a kill the definitions and the marks show how many passes have run.
 //!
 //! A statement joins a batch if it creates a table, or adds to or drops a key of one that the same run has created. In a plan of
 //! 25 or more changes, existing tables join in if they have at most 100 rows and no foreign key refers to them. Instant changes
@@ -12,16 +13,20 @@
 //! the rest go one by one.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use super::facts::{TableFacts, TableName};
 use super::new_tables::{TINY_ROWS, only_creates_or_adds};
 use super::{Method, Plan, PlannedStatement};
 use crate::ddl::ast::{Body, Kind, Operation, Statement};
 use crate::ddl::{Algorithm, parse};
+use crate::reason_code::ReasonCode;
 use crate::verify::Definition;
 
-/// The most statements in a batch. A pause takes effect only between batches.
-const MAX_STATEMENTS: usize = 100;
+/// How long the checks that a batch shares hold: that its tables are tiny, unlocked and equal, and that no SQL thread runs.
+pub(crate) const BATCH_CHECK_INTERVAL: Duration = Duration::from_millis(900);
+/// The most passes in a batch. A pause takes effect only between batches.
+const MAX_PASSES: usize = 100;
 /// The fewest passes of a plan whose batches take in tables that exist already. A shorter plan would save little. It keeps a journal
 /// entry for each statement, with which a killed run can resume even after somebody else has changed such a table.
 const MIN_PASSES_OF_LONG_PLAN: usize = 25;
@@ -62,9 +67,11 @@ pub(crate) fn batch_lengths(plan: &Plan) -> Vec<usize> {
     if plan.statements.iter().any(|statement| !statement.watches.is_empty()) {
         return lengths;
     }
-    let toi_passes = plan.passes.iter().enumerate().filter(|(_, pass)| pass.method == Method::Toi);
-    let pass_of: BTreeMap<usize, usize> =
-        toi_passes.filter_map(|(number, pass)| Some((*pass.statements.first()?, number))).collect();
+    let by_first_statement = |method: Method| -> BTreeMap<usize, usize> {
+        let passes = plan.passes.iter().enumerate().filter(|(_, pass)| pass.method == method);
+        passes.filter_map(|(number, pass)| Some((*pass.statements.first()?, number))).collect()
+    };
+    let (pass_of, row_pass_of) = (by_first_statement(Method::Toi), by_first_statement(Method::Rows));
     let (mut known_tables, mut definitions, mut first) = (BTreeSet::new(), BTreeSet::new(), None);
     let (busy, mut was_busy) = (busy_tables(plan), false);
     for statement in &plan.statements {
@@ -74,22 +81,27 @@ pub(crate) fn batch_lengths(plan: &Plan) -> Vec<usize> {
         known_tables.extend(fingerprint_before(statement).map(|(table, _)| table));
         definitions.extend(fingerprint_before(statement));
         // A batch on busy tables does not check that the others are still tiny, so the two kinds do not mix.
-        let is_busy = statement.effect.tables.iter().chain(&statement.effect.parents).any(|table| busy.contains(table));
+        let mut locked = statement.effect.tables.iter().chain(&statement.effect.parents);
+        let is_busy = statement.rows().is_none() && locked.any(|table| busy.contains(table));
         if std::mem::replace(&mut was_busy, is_busy) != is_busy {
             first = None;
         }
         let change = harmless_change(statement, plan, &known_tables, is_busy);
+        let mut join = |first: Option<usize>, pass: usize| {
+            let begun = first.filter(|first| lengths[*first] < MAX_PASSES).unwrap_or(pass);
+            lengths[begun] += 1;
+            begun
+        };
         match (pass_of.get(&statement.index), change) {
             (Some(&pass), Some((table, definition))) => {
                 known_tables.insert(table);
-                if definitions.insert((table, definition)) {
-                    let begun = first.filter(|first| lengths[*first] < MAX_STATEMENTS).unwrap_or(pass);
-                    (lengths[begun], first) = (lengths[begun] + 1, Some(begun));
-                } else {
-                    first = None;
+                first = definitions.insert((table, definition)).then(|| join(first, pass));
+            }
+            _ if statement.method() == Method::Rows => {
+                if let Some(&pass) = row_pass_of.get(&statement.index) {
+                    first = plan.statements_of(pass).into_iter().all(is_small_row_change).then(|| join(first, pass));
                 }
             }
-            _ if statement.method() == Method::Rows => first = None,
             _ if statement.touches_cluster() => {
                 first = None;
                 // A later batch can begin from the definition that TOI has left.
@@ -103,7 +115,21 @@ pub(crate) fn batch_lengths(plan: &Plan) -> Vec<usize> {
             _ => {}
         }
     }
+    // After a batch has ended early, the next of its row changes begins another.
+    let mut end = 0;
+    for (number, length) in lengths.iter_mut().enumerate() {
+        end = end.max(number + *length);
+        *length = if plan.passes[number].method == Method::Rows { end - number } else { *length };
+    }
     lengths.into_iter().map(|length| if length > 1 { length } else { 0 }).collect()
+}
+
+/// Whether a row change is planned as one transaction that needs no other step.
+fn is_small_row_change(statement: &PlannedStatement) -> bool {
+    statement.rows().is_some_and(|it| !it.large && !it.archives && it.routine.is_none() && it.uncopied.is_none())
+        && !statement.is_decided_by(ReasonCode::InChunks)
+        && statement.ends_kept.is_empty()
+        && !statement.execute.is_empty()
 }
 
 fn busy_tables(plan: &Plan) -> BTreeSet<&TableName> {
@@ -138,7 +164,10 @@ fn only_drops_keys(tree: &Statement) -> bool {
 
 /// The statements of one batch.
 pub(crate) struct Batch<'p> {
+    /// Its statements in TOI.
     pub(crate) statements: Vec<&'p PlannedStatement>,
+    /// Its row changes.
+    pub(crate) rows: Vec<&'p PlannedStatement>,
     /// The fingerprints of those of its tables that exist before its first statement.
     pub(crate) before: BTreeMap<&'p TableName, &'p str>,
     /// Its statements change only the metadata of busy tables, or give them a child.
@@ -147,7 +176,8 @@ pub(crate) struct Batch<'p> {
 
 impl<'p> Batch<'p> {
     pub(crate) fn of(plan: &'p Plan, first_pass: usize, length: usize) -> Self {
-        let statements: Vec<_> = (first_pass..first_pass + length).flat_map(|pass| plan.statements_of(pass)).collect();
+        let all = (first_pass..first_pass + length).flat_map(|pass| plan.statements_of(pass));
+        let (rows, statements): (Vec<_>, Vec<_>) = all.partition(|statement| statement.rows().is_some());
         let first = statements.first().map_or(0, |statement| statement.index);
         let mut before: BTreeMap<_, _> =
             plan.statements.iter().take_while(|it| it.index < first).flat_map(fingerprints_after).collect();
@@ -161,10 +191,10 @@ impl<'p> Batch<'p> {
             .iter()
             .flat_map(|it| it.effect.tables.iter().chain(&it.effect.parents))
             .any(|it| busy.contains(it));
-        Self { statements, before, is_on_busy_tables }
+        Self { statements, rows, before, is_on_busy_tables }
     }
 
-    /// How many statements have run, if the tables have these fingerprints. `None` if no number explains them.
+    /// How many of its statements in TOI have run, if the tables have these fingerprints. `None` if no number explains them.
     pub(crate) fn statements_run(&self, fingerprint: impl Fn(&TableName) -> Option<String>) -> Option<usize> {
         let tables = self.statements.iter().flat_map(|statement| &statement.effect.tables);
         let present: BTreeMap<_, _> = tables.filter_map(|table| Some((table, fingerprint(table)?))).collect();

@@ -55,7 +55,7 @@ pub(crate) use analyze::unreplicated_tables::{SchemaSoFar, is_unreplicated, not_
 pub(crate) use analyze::wsrep_mode::why_wsrep_mode_refuses;
 pub use backfill::NewNames;
 pub(crate) use backfill::{SourceColumn, locked_tables};
-pub(crate) use batches::{Batch, batch_lengths, note_batch_starts};
+pub(crate) use batches::{BATCH_CHECK_INTERVAL, Batch, batch_lengths, note_batch_starts};
 pub use build::build;
 pub(crate) use build::{LARGE_WRITE_SET, NO_ROLLBACK, PURGE_STOPS, ROWS_UNCHECKED};
 pub(crate) use check::{NO_BALANCER, NOT_IN_BINLOG};

@@ -53,7 +53,7 @@ pub enum Action {
     /// Sends the statement or its inverse in TOI. An inverse that needs more than index work is refused
     /// ([`FaultKind::Refused`](super::FaultKind::Refused)) and changes nothing.
     Toi { direction: Direction },
-    /// Sends the TOI statements of this pass and the next ones as a batch. It may end early.
+    /// Sends the TOI statements and small row changes of this pass and the next ones as a batch. It may end early.
     SendBatch { passes: usize },
     /// Finds out how many passes of a batch have run. Changes nothing.
     CountBatch { passes: usize },
@@ -181,6 +181,8 @@ pub enum Answer {
     Begun(Begun),
     /// Every node holds so many passes of the batch, and none of the others has run.
     PassesDone(usize),
+    /// The same, except that the row changes of the next pass have failed.
+    RowsFailedAfter(usize, super::Fault),
     /// The action failed, and did not take effect.
     Failed(super::Fault),
     /// It is unknown whether the action took effect.

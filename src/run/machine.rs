@@ -183,6 +183,12 @@ impl Machine {
                 state.now.unbatched = (passes == 0).then_some(state.pass);
                 state.enter(&self.plan);
             }
+            (Action::SendBatch { .. } | Action::CountBatch { .. }, Answer::RowsFailedAfter(passes, fault)) => {
+                self.untouched &= passes == 0;
+                self.record_answer(action, Answer::PassesDone(passes));
+                self.state.method.steps().intend(&Action::ChangeRows);
+                self.record_failure(&Action::ChangeRows, fault);
+            }
             (Action::SendBatch { .. } | Action::CountBatch { .. }, Answer::Unsure(why)) => {
                 if Duration::from_millis(state.now.waited) <= self.plan.patience {
                     state.now.pause = Some(why);

@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::Seen;
 use super::normalize::{plain_query, query_for_display};
-use super::references::{Known, Reading, Thing, Use, uses};
+use super::references::{Columns, Reading, Thing, Use, uses};
 use crate::sql::Dialect;
 
 /// Something that is looked for.
@@ -43,7 +43,7 @@ pub struct MatchingQuery {
 #[derive(Debug)]
 pub struct Finder<'a> {
     wanted: &'a [Wanted],
-    known: &'a Known,
+    known: &'a dyn Columns,
     dialect: Dialect,
     /// The database for queries whose own is not known.
     home: String,
@@ -57,7 +57,7 @@ const MAX_QUERY_FORMS: usize = 100_000;
 
 impl<'a> Finder<'a> {
     /// Looks for any of these.
-    pub fn new(wanted: &'a [Wanted], known: &'a Known, dialect: Dialect, home: &str) -> Self {
+    pub fn new(wanted: &'a [Wanted], known: &'a dyn Columns, dialect: Dialect, home: &str) -> Self {
         let (read, found) = (HashMap::new(), BTreeMap::new());
         Self { wanted, known, dialect, home: home.to_owned(), read, found }
     }
@@ -116,7 +116,7 @@ mod tests {
     #[test]
     fn queries_that_differ_in_values_are_one() {
         let thing = Thing::column(&TableName::new("app", "users"), "email");
-        let (wanted, known) = ([Wanted { thing, through: None }], Known::new());
+        let (wanted, known) = ([Wanted { thing, through: None }], crate::usage::Known::new());
         let mut finder = Finder::new(&wanted, &known, Dialect::new(ServerVersion::new(10, 11, 19)), "app");
         let seen = |text: &str, last| Seen { text: text.to_owned(), count: 1, last: Some(last), database: None };
         for (text, last) in [

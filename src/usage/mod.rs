@@ -12,7 +12,6 @@ pub use distinct_queries::Gathered;
 pub use finder::{Finder, MatchingQuery, Wanted};
 pub(crate) use normalize::{query_for_display, shape_of};
 pub use query_log::{Log, Seen};
-pub(crate) use references::known_columns;
-pub use references::{Known, Reading, Thing, Use, Uses, lower, uses};
+pub use references::{Columns, Known, Reading, Thing, Use, Uses, lower, uses};
 pub use stored_programs::Program;
 pub use users::{Blind, Counter, Holder, QuerySource, Usage};

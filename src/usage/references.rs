@@ -1,6 +1,7 @@
 //! What a query uses: tables, columns, indexes, routines.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::fmt::Debug;
 use std::ops::ControlFlow;
 
 use sqlparser::ast::{
@@ -10,7 +11,7 @@ use sqlparser::ast::{
 };
 
 use super::normalize::{QueryForm, plain_query, words};
-use crate::ddl::model::{Catalog, Table};
+use crate::ddl::model::Catalog;
 use crate::dml::Verb;
 use crate::dml::parser::{self, factors, parse, targets};
 use crate::sql::{Dialect, TableName};
@@ -18,11 +19,22 @@ use crate::sql::{Dialect, TableName};
 /// The columns of tables, all names in lower case.
 pub type Known = BTreeMap<TableName, BTreeSet<String>>;
 
-/// The columns of the tables whose whole definition is known.
-pub(crate) fn known_columns(catalog: &Catalog) -> Known {
-    let columns = |table: &Table| table.columns.iter().map(|column| column.name.to_lowercase()).collect();
-    let name = |table: &Table| TableName::new(table.database.clone().unwrap_or_default(), &table.name);
-    catalog.tables().filter(|table| !table.incomplete).map(|table| (lower(&name(table)), columns(table))).collect()
+/// Knows the columns of some tables.
+pub trait Columns: Debug + Sync {
+    /// `None` unless all columns of the table are known. Both names are in lower case.
+    fn has_column(&self, table: &TableName, column: &str) -> Option<bool>;
+}
+
+impl Columns for Known {
+    fn has_column(&self, table: &TableName, column: &str) -> Option<bool> {
+        Some(self.get(table)?.contains(column))
+    }
+}
+
+impl Columns for Catalog {
+    fn has_column(&self, table: &TableName, column: &str) -> Option<bool> {
+        Some(self.table_in_any_case(table).filter(|it| !it.incomplete)?.column(column).is_some())
+    }
 }
 
 /// What a text is read with.
@@ -32,7 +44,7 @@ pub struct Reading<'a> {
     /// The default database.
     pub database: Option<&'a str>,
     /// The tables whose columns are known.
-    pub known: &'a Known,
+    pub known: &'a dyn Columns,
 }
 
 /// Something that can be used, with every name in lower case.
@@ -353,9 +365,9 @@ impl<'a> Resolver<'a> {
 
     fn find_column(&self, source: &TableSource, column: &str) -> Hit {
         match &source.of {
-            SourceKind::Table(table) | SourceKind::Row(table) => match self.reading.known.get(table) {
-                Some(columns) if columns.contains(column) => Hit::In(table.clone()),
-                Some(_) => Hit::None,
+            SourceKind::Table(table) | SourceKind::Row(table) => match self.reading.known.has_column(table, column) {
+                Some(true) => Hit::In(table.clone()),
+                Some(false) => Hit::None,
                 None => Hit::Perhaps(table.clone()),
             },
             SourceKind::Made(named, _) if named.iter().any(|name| name == column) => Hit::Made,

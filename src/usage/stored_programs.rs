@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, HashSet};
 use std::ops::Range;
 
 use super::normalize::words;
-use super::references::{Known, ProgramContext, Reading, Thing, Use, Uses, find_uses, lower, result_columns};
+use super::references::{Columns, ProgramContext, Reading, Thing, Use, Uses, find_uses, lower, result_columns};
 use crate::ddl::ast::{Kind, Statement};
 use crate::dml::Verb;
 use crate::sql::{self, Dialect, Parentheses, Span, TableName, Token, TokenKind, comma_separated, text_of, tokens};
@@ -98,7 +98,7 @@ impl Program {
     }
 
     /// How the program uses one thing. A text that cannot name it is not parsed.
-    pub(crate) fn use_of(&self, thing: &Thing, known: &Known) -> Option<Use> {
+    pub(crate) fn use_of(&self, thing: &Thing, known: &dyn Columns) -> Option<Use> {
         // A trigger calls its own table NEW and OLD.
         match self.on.as_ref().map(|(table, _)| lower(table)) {
             Some(own) if *thing == Thing::Table(own.clone()) => Some(Use::Names),
@@ -108,7 +108,7 @@ impl Program {
         }
     }
 
-    pub fn uses(&self, known: &Known) -> Uses {
+    pub fn uses(&self, known: &dyn Columns) -> Uses {
         let database = Some(self.object.database.as_str());
         let reading = Reading { dialect: self.dialect, database, known };
         let mut around =
@@ -213,7 +213,7 @@ mod tests {
         let dialect = Dialect::new(ServerVersion::new(10, 11, 19));
         let tree = crate::ddl::parse(create, dialect);
         let program = Program::made(&tree, create, Some("app"), dialect).unwrap_or_else(|| panic!("{create}"));
-        program.use_of(thing, &Known::default())
+        program.use_of(thing, &crate::usage::Known::default())
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Statements on new and tiny tables, which `apply` sends in batches.
+//! Statements on new and tiny tables, and small row changes, which `apply` sends in batches.
 
 use galera_schema::sandbox::{Error, Sandbox};
 use mysql_async::prelude::Queryable;
@@ -17,6 +17,8 @@ pub fn tests() -> Vec<Test> {
         test!(Full, tiny_tables_of_a_long_plan),
         test!(Full, the_triggers_of_each_table_are_reloaded),
         test!(Quick, a_failure_ends_one),
+        test!(Full, row_changes_run_once_whenever_the_run_is_killed),
+        test!(Full, a_failed_row_change_is_not_sent_twice),
         test!(Full, rows_are_checked_within_one),
         test!(Quick, a_filled_table_is_left_out),
         test!(Quick, a_long_transaction_is_waited_for),
@@ -109,6 +111,52 @@ async fn a_failure_ends_one() -> Result<(), Error> {
     Ok(())
 }
 
+/// Each statement adds one to [`steps_taken`].
+const COUNTING: &str = "CREATE TABLE a (id INT PRIMARY KEY, n INT); INSERT INTO a VALUES (1, 1); UPDATE a SET n = n + 1; \
+    CREATE TABLE b (id INT PRIMARY KEY); UPDATE a SET n = n + 1; UPDATE a SET n = n + 1; CREATE TABLE c (id INT PRIMARY KEY)";
+
+async fn steps_taken(sandbox: &Sandbox) -> Result<usize, Error> {
+    all_caught_up(sandbox).await;
+    let sum = "SELECT COUNT(*) + (SELECT IFNULL(SUM(n), 0) FROM batch.a) FROM information_schema.tables WHERE table_schema = 'batch'";
+    Ok(sandbox.nodes()[0].value(sum).await?.unwrap().parse().unwrap())
+}
+
+async fn row_changes_run_once_whenever_the_run_is_killed() -> Result<(), Error> {
+    let sandbox = shared().await;
+    let config = quick_config(&sandbox);
+    for (event, times, way_on) in
+        [("rows_started", 2, "resume"), ("rows_finished", 3, "resume"), ("rows_finished", 2, "abort")]
+    {
+        database(&sandbox, "batch").await;
+        let mut run = Running::in_step(config.path(), &["apply", "--yes", "--database", "batch", "-e", COUNTING]);
+        assert!(run.until(event, times));
+        assert_eq!(run.times_seen("verified"), 0, "the statements are no batch");
+        run.signal(Signal::SIGKILL);
+        run.end();
+        schema(&sandbox, &[way_on, "--yes"]).expect_code(0);
+        let taken = steps_taken(&sandbox).await?;
+        assert!(taken == 7 || way_on == "abort", "{taken} steps after {event} {times}");
+        assert_eq!(states(&sandbox), [vec!["applied"; taken], vec!["not_run"; 7 - taken]].concat());
+    }
+    Ok(())
+}
+
+async fn a_failed_row_change_is_not_sent_twice() -> Result<(), Error> {
+    let sandbox = shared().await;
+    database(&sandbox, "batch").await;
+    let sql = "CREATE TABLE a (id INT AUTO_INCREMENT PRIMARY KEY, n INT UNIQUE); INSERT INTO a (n) VALUES (1); \
+               INSERT INTO a (n) VALUES (1); UPDATE a SET n = 2";
+    let ran = schema(&sandbox, &["apply", "--yes", "--database", "batch", "-e", sql]).expect_code(6);
+    assert!(format!("{}{}", ran.stdout, ran.stderr).contains("Duplicate entry"), "{}", ran.stderr);
+    schema(&sandbox, &["abort", "--yes"]).expect_code(0);
+    assert_eq!(states(&sandbox), ["applied", "applied", "not_run", "not_run"]);
+    all_caught_up(&sandbox).await;
+    // A second attempt would have drawn a later id.
+    let first = "SELECT GROUP_CONCAT(id <= @@auto_increment_increment, ':', n) FROM batch.a";
+    assert_eq!(sandbox.nodes()[0].value(first).await?.as_deref(), Some("1:1"));
+    Ok(())
+}
+
 async fn a_filled_table_is_left_out() -> Result<(), Error> {
     let sandbox = shared().await;
     let config = quick_config(&sandbox);
@@ -194,7 +242,7 @@ async fn rows_are_checked_within_one() -> Result<(), Error> {
     let mut run = Running::start(config.path(), &["apply", "--yes", "--database", "batch", "-e", SQL]);
     assert!(run.until("run_finished", 1));
     assert!(run.last_event().contains("Statement 5 was not sent"), "{}", run.last_event());
-    assert_eq!((run.times_seen("toi_sent"), run.times_seen("verified"), run.end()), (3, 2, 6));
+    assert_eq!((run.times_seen("toi_sent"), run.times_seen("verified"), run.end()), (3, 1, 6));
     schema(&sandbox, &["abort", "--yes"]).expect_code(0);
     Ok(())
 }

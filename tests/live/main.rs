@@ -52,6 +52,7 @@ mod exact_rows;
 mod facts;
 mod faults;
 mod folders;
+mod growth;
 mod guards;
 mod guide;
 mod hangs;
@@ -178,6 +179,7 @@ fn areas() -> Vec<Test> {
         refusal_codes::tests(),
         releases::tests(),
         report::tests(),
+        growth::tests(),
         restores::tests(),
         shipped_scripts::tests(),
         beside::tests(),

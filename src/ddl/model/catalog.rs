@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::{HiddenDocId, Settings, Table};
 use crate::ddl::ast::{Kind, ObjectName};
+use crate::sql::TableName;
 
 /// What a name stands for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -146,6 +147,19 @@ impl Catalog {
             None if self.holds_all_of(database) => Lookup::Absent,
             None => Lookup::Unknown,
         }
+    }
+
+    /// The table whose database and name are these in lower case.
+    pub(crate) fn table_in_any_case(&self, lower: &TableName) -> Option<&Arc<Table>> {
+        let is_spelled = |name: &str, lower: &str| match name.is_ascii() {
+            true => name.eq_ignore_ascii_case(lower),
+            false => name.to_lowercase() == lower,
+        };
+        let is_it = |table: &&Arc<Table>| {
+            is_spelled(&table.name, &lower.table)
+                && is_spelled(table.database.as_deref().unwrap_or_default(), &lower.database)
+        };
+        self.table(Some(&lower.database), &lower.table).table().filter(is_it).or_else(|| self.tables().find(is_it))
     }
 
     /// Whether all is known that the database holds.

@@ -13,7 +13,7 @@ use crate::plan::check::site_answers::SiteQuestion;
 use crate::plan::{Plan, is_rejected_write};
 use crate::reason_code::ReasonCode;
 use crate::sql::{Dialect, TableName, tokens};
-use crate::usage::{known_columns, query_for_display};
+use crate::usage::query_for_display;
 
 /// The server forgets the argument of LAST_INSERT_ID after each statement of a trigger (`THD::cleanup_after_query`), so no
 /// trigger can keep it.
@@ -25,11 +25,11 @@ pub(super) async fn lost_insert_id(
 ) -> Option<Finding> {
     let tables = plan.tables_with_triggers();
     tables.first()?;
-    let (columns, dialect) = (known_columns(&known.before), plan.dialect());
+    let (columns, dialect) = (&known.before, plan.dialect());
     let recent = digests(connector, settings, &["last_insert_id".to_owned()]).await;
     let draws = recent.seen.iter().map(|(_, query)| query).find(|query| {
         sets_insert_id(&query.text, dialect)
-            && tables.iter().any(|table| is_rejected_write(query, &Writes::Any, table, &columns, dialect))
+            && tables.iter().any(|table| is_rejected_write(query, &Writes::Any, table, columns, dialect))
     });
     let saw = format!(
         "While the run has triggers on {}, a write that calls LAST_INSERT_ID(expr) no longer returns that value as its insert \

@@ -12,7 +12,6 @@ use crate::engine::usage::digests;
 use crate::plan::facts::{NodeObservation, TableName, seen_nodes};
 use crate::plan::{Analysis, Level, SchemaSoFar, TableGuards, is_rejected_write, rejecting_table, replicates_by_text};
 use crate::reason_code::ReasonCode;
-use crate::usage::known_columns;
 use crate::usage::query_for_display;
 
 /// By statement: why no guard triggers can be created for it. Each is judged on the schema that the earlier statements leave.
@@ -160,13 +159,13 @@ pub(super) async fn annotate(
     if digests.places.is_empty() {
         return;
     }
-    let (known, dialect) = (known_columns(&seen.before), seen.before.settings.dialect);
+    let (known, dialect) = (&seen.before, seen.before.settings.dialect);
     for analysis in analyses {
         let Some(own) = analysis.effect.tables.first() else { continue };
         for rejection in &mut analysis.methods.rolling.rejections {
             let table = rejecting_table(rejection, own);
             let queries = digests.seen.iter().map(|(_, query)| query);
-            let found = queries.filter(|query| is_rejected_write(query, &rejection.writes, &table, &known, dialect));
+            let found = queries.filter(|query| is_rejected_write(query, &rejection.writes, &table, known, dialect));
             let found: BTreeSet<String> = found.map(|query| query_for_display(&query.text, dialect)).collect();
             rejection.seen = Some(found.into_iter().collect());
         }

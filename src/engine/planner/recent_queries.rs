@@ -8,7 +8,6 @@ use crate::engine::usage::{Digests, digests, needles};
 use crate::plan::{Analysis, taken};
 use crate::reason_code;
 use crate::reason_code::ReasonCode;
-use crate::usage::known_columns;
 use crate::usage::{Finder, MatchingQuery, Thing, Use, Wanted};
 
 /// The codes of the conditions under which a roll is safe only if no query uses a certain column meanwhile.
@@ -60,10 +59,9 @@ pub(super) async fn annotate(
     if digests.places.is_empty() {
         return;
     }
-    let known = known_columns(&seen.before);
     for (analysis, (wanted, takes)) in analyses.iter_mut().zip(&wanted).filter(|(_, (wanted, _))| !wanted.is_empty()) {
         let home = analysis.effect.tables.first().map(|table| table.database.to_lowercase()).unwrap_or_default();
-        let mut finder = Finder::new(wanted, &known, seen.before.settings.dialect, &home);
+        let mut finder = Finder::new(wanted, &seen.before, seen.before.settings.dialect, &home);
         digests.seen.iter().for_each(|(source, seen)| finder.match_query(seen, source));
         let found: Vec<MatchingQuery> = finder.end().into_iter().filter(|found| found.how != Use::All).collect();
         let summary = summary(&found, &digests);

@@ -17,7 +17,7 @@ use crate::plan::{
 };
 use crate::reason_code::ReasonCode;
 use crate::text::shell_word;
-use crate::usage::{known_columns, lower};
+use crate::usage::lower;
 use crate::verify::SYSTEM_DATABASES;
 
 /// The reasons, by statement number, why statements would be refused or not replicate. `node` answers the queries.
@@ -47,15 +47,12 @@ pub(super) async fn obstacles(
     if !own_rows && !analyses.iter().any(|analysis| analysis.role == StatementRole::Rows || analysis.backfill.filled) {
         return Ok(found);
     }
-    let known = known_columns(&seen.before);
     let mut schema = SchemaSoFar::new(&seen.before, &seen.program_texts());
     // Tables that only programs name, and the statements that write to them.
     let mut elsewhere: BTreeMap<TableName, Vec<usize>> = BTreeMap::new();
     let mut compared = BTreeSet::new();
     for analysis in analyses {
-        for name in
-            (analysis.role == StatementRole::Rows).then(|| schema.written_by(analysis, &known)).into_iter().flatten()
-        {
+        for name in (analysis.role == StatementRole::Rows).then(|| schema.written_by(analysis)).into_iter().flatten() {
             match schema.table(&name) {
                 Some(table) if !table.temporary && is_unreplicated(&table.options.engine) => {
                     found.push((analysis.index, not_replicated(&name, &table.options.engine, server)));

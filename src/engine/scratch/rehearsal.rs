@@ -13,7 +13,7 @@ use super::session::{
     SQL_MODE, evaluate, has_safe_engines, has_same_dialect, open_trial_session, restore_trial_settings,
 };
 use crate::cluster::{ClusterError, Connector, Node, Session, ignore_server_error, quote_name, without_missing_tables};
-use crate::ddl::ast::{Body, Kind};
+use crate::ddl::ast::{Body, Kind, Operation};
 use crate::ddl::model::Settings;
 use crate::ddl::{Algorithm, Lock, Moves, Reason, parse, with_algorithm_and_lock};
 use crate::failure::sentence;
@@ -144,7 +144,7 @@ impl Rehearsal {
         analyses: &[Analysis],
         tables: &BTreeMap<TableName, TableFacts>,
     ) -> Result<(), ClusterError> {
-        self.copy(session, analyses, tables).await?;
+        self.copy(session, analyses, tables, may_concern_children).await?;
         self.play(session, analyses).await
     }
 
@@ -205,23 +205,24 @@ impl Rehearsal {
     }
 
     /// Makes the scratch databases, and in them empty copies of the tables concerned and of those tied to them by foreign keys.
+    /// A parent may have hundreds of children, so those are copied only for a statement that `needs_children`.
     pub(super) async fn copy(
         &mut self,
         session: &mut Session,
         analyses: &[Analysis],
         facts: &BTreeMap<TableName, TableFacts>,
+        needs_children: fn(&Analysis) -> bool,
     ) -> Result<(), ClusterError> {
         let mut wanted: BTreeSet<TableName> = analyses.iter().flat_map(mentioned).collect();
-        let tied = |name: &TableName| {
-            let facts = facts.get(name);
-            facts
-                .into_iter()
-                .flat_map(|facts| facts.refers_to.iter().chain(&facts.referred_by))
-                .cloned()
-                .collect::<Vec<_>>()
+        let relatives = |analyses: Vec<&Analysis>, of: fn(&TableFacts) -> &[TableName]| {
+            let tables = BTreeSet::from_iter(analyses.into_iter().flat_map(mentioned));
+            Vec::from_iter(tables.iter().filter_map(|name| facts.get(name)).flat_map(of).cloned())
         };
-        let more: Vec<TableName> = wanted.iter().flat_map(tied).collect();
-        wanted.extend(more);
+        // EXPLAIN of a row change looks at no foreign key.
+        let mut changes = Vec::from_iter(analyses.iter().filter(|it| it.role != StatementRole::Rows));
+        wanted.extend(relatives(changes.clone(), |it| &it.refers_to));
+        changes.retain(|it| needs_children(it));
+        wanted.extend(relatives(changes, |it| &it.referred_by));
         let mut databases: BTreeSet<String> = wanted.iter().map(|table| table.database.clone()).collect();
         for analysis in analyses {
             databases.extend(analysis.source.database.clone());
@@ -494,6 +495,15 @@ fn next_way_to_try(way: ServerChoice, message: &str) -> Option<ServerChoice> {
     let next = ServerChoice { algorithm: algorithm.unwrap_or(way.algorithm), lock: lock.or(way.lock) };
     // Only accept a more expensive choice, so that the caller's loop ends.
     (next > way).then_some(next)
+}
+
+/// Whether the foreign keys that refer to a statement's tables can bear on it. Those cannot name a column or an index that is new.
+fn may_concern_children(analysis: &Analysis) -> bool {
+    let tree = parse(&analysis.source.sql, analysis.dialect);
+    let adds = |it: &Operation| matches!(it, Operation::AddColumn { .. } | Operation::AddKey(_));
+    let only_adds = matches!(&tree.body, Body::AlterTable(alter) if alter.operations().all(adds));
+    !(only_adds || tree.kind == Kind::CreateIndex)
+        || contains_any_word(&analysis.source.sql, &["PRIMARY", "UNIQUE", "REFERENCES", "REPLACE"])
 }
 
 /// Every table that a statement names, parents of foreign keys included: a privilege is needed on each.

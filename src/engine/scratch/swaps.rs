@@ -45,7 +45,7 @@ pub(crate) async fn first_failure(
     let mut session = open_trial_session(connector, node).await?;
     let mut rehearsal = Rehearsal::new(&mut session, settings).await?;
     let found = async {
-        rehearsal.copy(&mut session, &analyses[..end_of_swap(plan, *last)], tables).await?;
+        rehearsal.copy(&mut session, &analyses[..end_of_swap(plan, *last)], tables, |_| true).await?;
         let mut next = 0;
         for &first in &firsts {
             rehearsal.play(&mut session, &analyses[next..first]).await?;

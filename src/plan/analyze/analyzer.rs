@@ -61,8 +61,19 @@ impl Analysis {
     }
 
     fn take_protection(&mut self, protection: Protection) {
-        let Protection { watches, unwritten, sets_several, uncopied, undermined, shape, trial, reset, runs_trigger } =
-            protection;
+        self.idempotence.reaches_others = protection.reaches_others;
+        let Protection {
+            watches,
+            unwritten,
+            sets_several,
+            uncopied,
+            undermined,
+            shape,
+            trial,
+            reset,
+            runs_trigger,
+            ..
+        } = protection;
         self.backfill.watches = watches;
         let Some(rows) = &mut self.backfill.rows else { return };
         if let Some(table) = undermined.filter(|_| rows.parts.is_some()) {

@@ -10,7 +10,7 @@ use crate::plan::backfill::footprint::{RowFootprint, StoredPrograms};
 use crate::plan::facts::{NodeFacts, TableName};
 use crate::plan::{Analysis, StatementRole};
 use crate::reason_code::ReasonCode;
-use crate::usage::{Known, Program, Reading, Uses, lower, uses};
+use crate::usage::{Program, Reading, Uses, lower, uses};
 
 /// Engines with which all nodes see the same rows: replicated ones, none at all, or those of another server.
 const CONSISTENT_ENGINES: &[&str] = &["InnoDB", "BLACKHOLE", "SEQUENCE", "FEDERATED", "SPIDER", "S3"];
@@ -55,9 +55,10 @@ impl SchemaSoFar {
     }
 
     /// The tables that a change of rows writes to: by itself, and through views, triggers and routines.
-    pub(crate) fn written_by(&self, analysis: &Analysis, known: &Known) -> BTreeSet<TableName> {
+    pub(crate) fn written_by(&self, analysis: &Analysis) -> BTreeSet<TableName> {
         let mut found: BTreeSet<TableName> = analysis.effect.names.iter().cloned().collect();
-        let reading = Reading { dialect: analysis.dialect, database: analysis.source.database.as_deref(), known };
+        let database = analysis.source.database.as_deref();
+        let reading = Reading { dialect: analysis.dialect, database, known: &self.catalog };
         let mut all = if analysis.source.sql.len() > MAX_SEARCHED_SQL_BYTES {
             Uses::default()
         } else {
@@ -66,7 +67,7 @@ impl SchemaSoFar {
         if all.written.is_empty() {
             all.written.extend(analysis.effect.names.iter().map(|name| (lower(name), Verb::Insert)));
         }
-        let all = RowFootprint::of(all, &self.programs, &self.catalog, known).uses;
+        let all = RowFootprint::of(all, &self.programs, &self.catalog).uses;
         let direct: BTreeSet<TableName> = found.iter().map(lower).collect();
         found.extend(all.written.into_iter().map(|(table, _)| table).filter(|table| !direct.contains(table)));
         found
@@ -126,7 +127,7 @@ mod tests {
         let (last, mut schema) = (analyses.pop().unwrap(), SchemaSoFar::new(&before, &[]));
         analyses.iter().for_each(|analysis| schema.follow(analysis));
         let own = |name: &TableName| schema.table(name).is_some_and(|table| is_unreplicated(&table.options.engine));
-        schema.written_by(&last, &Known::default()).into_iter().filter(own).map(|name| name.table).collect()
+        schema.written_by(&last).into_iter().filter(own).map(|name| name.table).collect()
     }
 
     #[test]

@@ -6,7 +6,7 @@ use crate::dml::Verb;
 use crate::plan::facts::TableName;
 use crate::plan::watch::replay::RowChange;
 use crate::sql::{Dialect, quote_name};
-use crate::usage::{Reading, known_columns, lower, uses};
+use crate::usage::{Reading, lower, uses};
 
 /// The fill that statement `index` makes, as a row change that cannot be replayed. `catalog` is the schema that it leaves.
 pub(super) fn fill_by_definition(
@@ -23,10 +23,9 @@ pub(super) fn fill_by_definition(
     }
     let table = TableName::new(after.database.as_deref().or(home)?, &after.name);
     let names = Vec::from_iter(sources.concat().iter().map(|name| quote_name(name)));
-    let known = known_columns(catalog);
     let mut directly = uses(
         &format!("SELECT {} FROM {}", names.join(", "), table.quoted()),
-        &Reading { dialect, database: home, known: &known },
+        &Reading { dialect, database: home, known: catalog },
     );
     directly.written.insert((lower(&table), Verb::Update));
     Some(RowChange {

@@ -8,7 +8,7 @@ use crate::ddl::ast::{Kind, ReferentialAction, Statement};
 use crate::ddl::model::{Catalog, ForeignKey, Lookup, Table};
 use crate::dml::Verb;
 use crate::sql::{Dialect, TableName, TokenKind, tokens};
-use crate::usage::{Known, Program, Thing, Use, Uses, lower};
+use crate::usage::{Program, Thing, Use, Uses, lower};
 use crate::verify::ObjectKind;
 
 /// The words by which a statement moves a sequence on.
@@ -64,7 +64,7 @@ impl StoredPrograms {
 }
 
 /// What a row change can reach. All names are in lower case.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct RowFootprint {
     /// What the statement reads, and the tables that it writes.
     pub(crate) uses: Uses,
@@ -83,14 +83,14 @@ pub(crate) struct RowFootprint {
 
 impl RowFootprint {
     /// Follows what a statement uses `directly` through `programs` and the tables of `catalog`.
-    pub(crate) fn of(directly: Uses, programs: &StoredPrograms, catalog: &Catalog, known: &Known) -> Self {
+    pub(crate) fn of(directly: Uses, programs: &StoredPrograms, catalog: &Catalog) -> Self {
         let mut footprint = Self { uses: directly, ..Self::default() };
         let mut waiting: Vec<&Program> = programs.0.iter().collect();
         let mut run = Vec::new();
         loop {
             if let Some(at) = waiting.iter().position(|program| footprint.runs(program)) {
                 let program = waiting.swap_remove(at);
-                footprint.add_program(program, known);
+                footprint.add_program(program, catalog);
                 run.push(program);
             } else if !footprint.add_cascades(catalog) {
                 break;
@@ -117,6 +117,13 @@ impl RowFootprint {
         self.uses.of(&thing).or(self.opaque.contains(&table.database).then_some(Use::May))
     }
 
+    /// The tables in which [`Self::reads`] can find something; `None` if that may be any.
+    pub(crate) fn read_tables(&self) -> Option<BTreeSet<&TableName>> {
+        let Uses { tables, columns, perhaps, every, unread, .. } = &self.uses;
+        let of_columns = columns.iter().chain(perhaps).map(|(table, _)| table);
+        (self.opaque.is_empty() && unread.is_empty()).then(|| tables.iter().chain(every).chain(of_columns).collect())
+    }
+
     pub(crate) fn written_tables(&self) -> BTreeSet<&TableName> {
         self.uses.written.iter().map(|(table, _)| table).collect()
     }
@@ -133,8 +140,8 @@ impl RowFootprint {
         }
     }
 
-    fn add_program(&mut self, program: &Program, known: &Known) {
-        let mut more = program.uses(known);
+    fn add_program(&mut self, program: &Program, catalog: &Catalog) {
+        let mut more = program.uses(catalog);
         if program.object.kind == ObjectKind::View {
             let verbs = self.uses.written.iter().filter(|(table, _)| *table == program.name());
             more.written.extend(verbs.flat_map(|(_, verb)| more.tables.iter().map(|table| (table.clone(), *verb))));
@@ -174,6 +181,9 @@ impl RowFootprint {
             let is_deleted = self.uses.written.contains(&(parent, Verb::Delete));
             is_deleted.then(|| (lower(&TableName::new(home, &child.name)), verb))
         };
+        if self.uses.written.iter().all(|(_, verb)| *verb != Verb::Delete) {
+            return false;
+        }
         let keys = catalog.tables().flat_map(|child| child.foreign_keys.iter().map(move |key| (child, key)));
         let found: Vec<_> = keys.filter_map(|(child, key)| cascade(child, key)).collect();
         let before = self.side_effects.len();
@@ -184,11 +194,7 @@ impl RowFootprint {
 
     fn add_generated_inputs(&mut self, catalog: &Catalog) {
         for name in self.uses.tables.clone() {
-            let is_it = |table: &&std::sync::Arc<Table>| {
-                table.name.eq_ignore_ascii_case(&name.table)
-                    && table.database.as_ref().is_some_and(|home| home.eq_ignore_ascii_case(&name.database))
-            };
-            let Some(table) = catalog.tables().find(is_it) else { continue };
+            let Some(table) = catalog.table_in_any_case(&name) else { continue };
             let generated = table.columns.iter().filter(|column| column.generated.is_some());
             let read = generated.filter(|column| self.uses.of(&Thing::column(&name, &column.name)).is_some());
             let inputs: Vec<_> = read.flat_map(|column| table.inputs_of(column)).collect();

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use super::alike::Groups;
 use super::definition_fills::fill_by_definition;
 use super::footprint::{RowFootprint, StoredPrograms};
 use super::implied::{Assignments, implied_changes};
@@ -26,7 +27,7 @@ use crate::plan::watch::source_check::{Chain, plan_checked_replay};
 use crate::plan::watch::wanted::{Purpose, Replayed, WantedWatch, Writes};
 use crate::plan::{Analysis, Trial};
 use crate::sql::{Dialect, abridged, quote_name};
-use crate::usage::{Program, Reading, Uses, known_columns, lower, uses};
+use crate::usage::{Program, Reading, Uses, lower, uses};
 
 /// The row changes so far, and what the migration has made of the schema. Names are in lower case.
 #[derive(Clone, Debug)]
@@ -38,6 +39,7 @@ pub(crate) struct RowHistory {
     programs: StoredPrograms,
     pub(super) renames: Renames,
     pub(super) changes: Vec<RowChange>,
+    pub(super) groups: Groups,
     /// The added columns. A replay may reset them, because the application does not know them yet.
     pub(super) added: Added,
     /// The columns that have been dropped or renamed, so that no trigger can name them.
@@ -85,6 +87,8 @@ pub(crate) struct Protection {
     pub(crate) trial: Trial,
     pub(crate) reset: Option<FillReset>,
     pub(crate) runs_trigger: bool,
+    /// It may change a table that it does not name: through a view, a program or a cascade.
+    pub(crate) reaches_others: bool,
 }
 
 impl RowHistory {
@@ -97,6 +101,7 @@ impl RowHistory {
             programs: StoredPrograms::new(programs),
             renames: Renames::default(),
             changes: Vec::new(),
+            groups: Groups::default(),
             added: BTreeMap::new(),
             gone_columns: BTreeSet::new(),
             unfilled: Unfilled::default(),
@@ -200,6 +205,7 @@ impl RowHistory {
                 .filter(|_| !is_stamped)
                 .and_then(|(name, table)| self.reset_of(&new, name, table)),
             runs_trigger: new.footprint.runs_trigger,
+            reaches_others: !new.footprint.side_effects.is_empty() || new.footprint.read_tables().is_none(),
             shape: None,
             watches,
             unwritten,
@@ -207,7 +213,7 @@ impl RowHistory {
             undermined,
         };
         self.unfilled.follow(&new);
-        self.changes.push(new);
+        self.push(new);
         if let Some((parts, table)) = parts.zip(table) {
             let (shape, watches) = self.online_shape(analysis, parts, table);
             protection.watches.extend(watches);
@@ -220,8 +226,7 @@ impl RowHistory {
         let (sql, dialect, database) = (&analysis.source.sql, analysis.dialect, analysis.source.database.as_deref());
         let changed = change.map(|change| tables(&change.changed, database)).unwrap_or_default();
         let shape = change.and_then(|change| UpdateShape::of(change, sql, dialect));
-        let known = known_columns(catalog);
-        let reading = Reading { dialect, database, known: &known };
+        let reading = Reading { dialect, database, known: catalog };
         let mut directly = uses(&abridged(sql, dialect), &reading);
         // The columns that a statement only sets or lists are not read.
         let written = std::mem::take(&mut directly.written);
@@ -251,12 +256,12 @@ impl RowHistory {
         let moved =
             change.zip(changed.first()).and_then(|(change, into)| self.column_move(analysis, change, into, catalog));
         let inputs = match backfill.is_some() || moved.is_some() {
-            true => RowFootprint::of(directly.clone(), &self.programs, catalog, &known),
+            true => RowFootprint::of(directly.clone(), &self.programs, catalog),
             false => RowFootprint::default(),
         };
         directly.written = written;
         directly.written.extend(changed.iter().flat_map(|table| verbs.iter().map(|verb| (lower(table), *verb))));
-        let mut footprint = RowFootprint::of(directly, &self.programs, catalog, &known);
+        let mut footprint = RowFootprint::of(directly, &self.programs, catalog);
         // The statements of a block are not followed, and neither is what cannot be parsed.
         if change.is_none() || is_routine && analysis.effect.kind != Kind::Call {
             footprint.opaque.extend(database.map(str::to_lowercase));
@@ -327,9 +332,8 @@ impl RowHistory {
     /// Records the `query` of a CREATE TABLE .. SELECT, or one whose rows a migration tool works on itself.
     pub(crate) fn record_query(&mut self, analysis: &Analysis, query: &str, catalog: &Catalog) {
         self.written.extend(analysis.mentions.iter().map(|name| (lower(name), name.clone())));
-        let known = known_columns(catalog);
         let reading =
-            Reading { dialect: analysis.dialect, database: analysis.source.database.as_deref(), known: &known };
+            Reading { dialect: analysis.dialect, database: analysis.source.database.as_deref(), known: catalog };
         let tables: Vec<TableName> = analysis.effect.names.iter().map(lower).collect();
         let mut directly = uses(query, &reading);
         directly.written.extend(tables.iter().map(|table| (table.clone(), Verb::Insert)));
@@ -338,11 +342,16 @@ impl RowHistory {
             verb: Some(Verb::Insert),
             tables,
             copies_rows: true,
-            footprint: RowFootprint::of(directly, &self.programs, catalog, &known),
+            footprint: RowFootprint::of(directly, &self.programs, catalog),
             ..RowChange::default()
         };
         self.unfilled.follow(&change);
+        self.push(change);
+    }
+
+    fn push(&mut self, change: RowChange) {
         self.changes.push(change);
+        self.groups.add_last(&self.changes, self.renames.count());
     }
 
     /// The values and rows that a row change may overwrite or delete. An INSERT destroys nothing.
@@ -415,7 +424,7 @@ impl RowHistory {
             self.unfilled.forget(table, Some(column));
         }
         self.note_added(index, tree, applied, home);
-        self.changes.extend(fill_by_definition(index, applied, (home, dialect), after));
+        fill_by_definition(index, applied, (home, dialect), after).into_iter().for_each(|fill| self.push(fill));
         self.renames.follow(index, tree, applied, home);
         self.programs.follow(tree, text, home, dialect);
         watches

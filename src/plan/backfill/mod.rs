@@ -23,6 +23,7 @@
 //!
 //! A new **column** is fenced until it is filled.
 
+mod alike;
 mod cascading_parents;
 mod definition_fills;
 mod deletion;

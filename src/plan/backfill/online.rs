@@ -12,10 +12,11 @@
 
 use std::collections::BTreeSet;
 
+use super::alike::Group;
 use super::cascading_parents::{Held, cascading_writes};
 use super::history::{OnlineShape, RowHistory};
 use crate::ddl::model::{Column, Table};
-use crate::dml::{Chunks, KeyKind, Verb, depends_on_set_columns, is_idempotent};
+use crate::dml::{Chunks, KeyKind, Selection, Verb, depends_on_set_columns, is_idempotent};
 use crate::plan::facts::TableName;
 use crate::plan::watch::replay::{ColumnName, RowChange, changed_condition};
 use crate::plan::watch::source_check::plan_checked_replay;
@@ -50,7 +51,8 @@ impl RowHistory {
                 OnlineShape::Idempotent
             }
             _ => {
-                return match self.replay_after_last(|replay| replay.copies.is_some()) {
+                let replay = change.moved.as_ref().and_then(|_| self.replay_after_last(|it| it.copies.is_some()));
+                return match replay {
                     Some(watches) => (Some(OnlineShape::ReplayedCopy), watches),
                     None => (None, self.fences_for_chunks(change)),
                 };
@@ -151,11 +153,16 @@ impl RowHistory {
         if self.fills_new_columns(later) {
             return fences;
         }
+        let first_relied_on = |group: &Group| {
+            let mut members = group.members.iter().copied();
+            relies_on(later, &self.changes[group.members[0]], group.selection.as_ref()).then(|| {
+                members.find(|at| relies_on(later, &self.changes[*at], self.changes[*at].selection.as_ref()))
+            })?
+        };
         let mut seen = BTreeSet::new();
-        for earlier in &self.changes {
-            let Some(table) = earlier.tables.first().filter(|table| !seen.contains(table)) else { continue };
-            if relies_on(later, earlier, table) {
-                seen.insert(table);
+        for at in BTreeSet::from_iter(self.groups.feeding(later).into_iter().filter_map(first_relied_on)) {
+            let earlier = &self.changes[at];
+            if let Some(table) = earlier.tables.first().filter(|table| seen.insert(*table)) {
                 fences.extend(self.complete_fences([table], earlier, later.statement, &Purpose::Reliance));
             }
         }
@@ -258,9 +265,10 @@ impl RowHistory {
 }
 
 /// Whether the result of `later` depends on `earlier` having reached each row of its `table`.
-fn relies_on(later: &RowChange, earlier: &RowChange, table: &TableName) -> bool {
+fn relies_on(later: &RowChange, earlier: &RowChange, taken_by_earlier: Option<&Selection>) -> bool {
+    let Some(table) = earlier.tables.first() else { return false };
     let is_local = |it: &RowChange| it.is_row_local && !it.footprint.runs_trigger && it.tables.contains(table);
-    let selections = earlier.selection.as_ref().zip(later.selection.as_ref());
+    let selections = taken_by_earlier.zip(later.selection.as_ref());
     if is_local(earlier) && is_local(later) && selections.is_some_and(|(first, next)| first.is_apart_from(next)) {
         return false;
     }

@@ -175,6 +175,23 @@ impl Renames {
         (name, None)
     }
 
+    pub(super) fn count(&self) -> usize {
+        self.0.len()
+    }
+
+    /// A table's name, and all that may have been its name before.
+    pub(super) fn names_of<'n>(&'n self, table: &'n TableName) -> Vec<&'n TableName> {
+        let mut names = vec![table];
+        for (_, rename) in self.0.iter().rev() {
+            if let Rename::Table { from, to } = rename
+                && names.contains(&to)
+            {
+                names.push(from);
+            }
+        }
+        names
+    }
+
     /// The removed tables and columns, under the names that they had when statement `index` ran.
     pub(super) fn as_named_at(&self, index: usize, removed: &Removed) -> Removed {
         let mut then = removed.clone();

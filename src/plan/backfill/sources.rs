@@ -1,5 +1,7 @@
 //! The watches that keep the source of a backfill, from the row change that reads it to the statement that removes it.
 
+use std::collections::BTreeSet;
+
 use super::cascading_parents::Held;
 use super::history::RowHistory;
 use super::removals::Removed;
@@ -28,12 +30,19 @@ impl RowHistory {
         removed: &'h [Removed],
         later: Option<&'h RowChange>,
     ) -> impl Iterator<Item = Exposure<'h>> {
-        let pairs = removed.iter().flat_map(|removed| self.changes.iter().map(move |earlier| (removed, earlier)));
-        pairs.filter_map(move |(removed, earlier)| {
-            let gone = self.renames.as_named_at(earlier.statement, removed);
-            let how = earlier.footprint.reads(&gone.table, gone.column_name())?;
-            (self.may_clients_write(&gone.table, gone.column_name()) && !is_safe(earlier, &gone, later))
-                .then_some(Exposure { removed, gone, earlier, how })
+        removed.iter().flat_map(move |removed| {
+            let exposure = move |at: usize| {
+                let earlier = &self.changes[at];
+                let gone = self.renames.as_named_at(earlier.statement, removed);
+                let how = earlier.footprint.reads(&gone.table, gone.column_name())?;
+                (self.may_clients_write(&gone.table, gone.column_name()) && !is_safe(earlier, &gone, later))
+                    .then_some(Exposure { removed, gone, earlier, how })
+            };
+            let readers = self.groups.reading(self.renames.names_of(&removed.table).into_iter());
+            let exposed = readers.filter(|group| exposure(group.members[0]).is_some());
+            BTreeSet::from_iter(exposed.flat_map(|group| group.members.iter().copied()))
+                .into_iter()
+                .filter_map(exposure)
         })
     }
 

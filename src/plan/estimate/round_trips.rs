@@ -15,6 +15,7 @@ const TRIPS_PER_RUN: f64 = 10.0;
 const TRIPS_PER_TOI_STATEMENT: f64 = 8.0;
 const TRIPS_PER_NODE_TURN: f64 = 60.0;
 const TRIPS_PER_TRANSACTION: f64 = 14.0;
+const TRIPS_PER_TRANSACTION_IN_BATCH: f64 = 5.0;
 /// The share of those that wait for the other nodes: commits, DDL and causal reads.
 const REPLICATED_TRIP_SHARE: f64 = 0.7;
 /// Round trips of a chunk besides its commit: of a backfill, and those of a copy that do not overlap.
@@ -56,9 +57,11 @@ impl Delays {
             let copied = first.shadow_tables().iter().find(|table| !table.is_swap_back());
             let index = copied.map_or(first.index, |table| table.statement);
             let steps: f64 = plan.steps_of(pass).into_iter().map(|step| trips_of_step(step, index, plan)).sum();
-            let trips = std::mem::take(&mut once) + if pass < batch_end { 1.0 } else { steps };
+            let in_batch = if first.rows().is_some() { TRIPS_PER_TRANSACTION_IN_BATCH } else { 1.0 };
+            let trips = std::mem::take(&mut once) + if pass < batch_end { in_batch } else { steps };
             batch_end = batch_end.max(pass + batch);
-            let Some(statement) = plan.statements.iter_mut().find(|it| it.index == index) else { continue };
+            let place = plan.statements.partition_point(|it| it.index < index);
+            let Some(statement) = plan.statements.get_mut(place) else { continue };
             statement.estimate.total_seconds = statement.estimate.total_seconds.map(|total| total + trips * each);
         }
     }

@@ -28,7 +28,7 @@ use crate::ddl::{Rejection, Writes};
 use crate::dml::Verb;
 use crate::plan::facts::TableName;
 use crate::sql::{Dialect, tokens};
-use crate::usage::{Known, Reading, Seen, lower, uses};
+use crate::usage::{Columns, Reading, Seen, lower, uses};
 
 /// Accepting this code lets a statement roll whose guards reject statements that the application is expected to send.
 pub(crate) const WRITES_REJECTED: &str = "writes-rejected";
@@ -49,7 +49,7 @@ pub(crate) fn is_rejected_write(
     seen: &Seen,
     writes: &Writes,
     table: &TableName,
-    known: &Known,
+    known: &dyn Columns,
     dialect: Dialect,
 ) -> bool {
     let (sql, table) = (seen.text.as_str(), lower(table));
@@ -137,7 +137,8 @@ mod tests {
             ("UPDATE `t` SET `n` = ? WHERE `id` = ?".to_owned(), Writes::Updating(id()), false),
         ] {
             let seen = Seen { database: Some("d".to_owned()), text, count: 1, last: None };
-            let found = is_rejected_write(&seen, &writes, &TableName::new("d", "t"), &Known::default(), dialect);
+            let found =
+                is_rejected_write(&seen, &writes, &TableName::new("d", "t"), &crate::usage::Known::default(), dialect);
             assert_eq!(found, expected, "{writes:?}: {}", seen.text);
         }
     }

@@ -7,7 +7,9 @@ use crate::run::{Action, Fault, Goal, State};
 
 impl Steps for Rows {
     fn next(&self, state: &State, pass: &RunPass) -> Option<Action> {
-        (state.goal == Goal::Forward && state.next_node(pass).is_some()).then_some(Action::ChangeRows)
+        let is_batch = pass.batch > 0 && !self.begun && self.next.is_none() && state.now.unbatched != Some(state.pass);
+        let action = if is_batch { Action::SendBatch { passes: pass.batch } } else { Action::ChangeRows };
+        (state.goal == Goal::Forward && state.next_node(pass).is_some()).then_some(action)
     }
 
     fn intend(&mut self, action: &Action) {

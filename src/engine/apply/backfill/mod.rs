@@ -148,6 +148,34 @@ pub(crate) async fn run_unit(cx: &mut Context<'_>, statements: &[&PlannedStateme
     }
 }
 
+/// Runs the statements of one transaction within a batch. `None`: nothing is committed, and they need a pass of their own.
+pub(crate) async fn run_unit_in_batch(
+    cx: &mut Context<'_>,
+    statements: &[&PlannedStatement],
+) -> Result<Option<Count>, ClusterError> {
+    let Some(first) = statements.first().filter(|first| !history::is_deleted_by(first)) else { return Ok(None) };
+    let marks = Marks::of(cx, first.index).await?;
+    let (mut open, mut attempts) = (MigrationSession::take(cx).await?, Attempts::default());
+    let divisible = first.rows().filter(|rows| statements.len() == 1 && rows.parts.is_some());
+    if let Some(rows) = divisible
+        && (scope_if_chunked(cx, &mut open, (first, None), rows, &mut attempts).await?.is_some()
+            || attempts.objection.is_some())
+    {
+        open.put_back(cx);
+        return Ok(None);
+    }
+    let done = transaction(cx, &mut open, &marks, statements, None, (0, divisible.is_some())).await;
+    if let Ok(Ok(count)) = done {
+        open.put_back(cx);
+        return Ok(Some(count));
+    }
+    open.session.close().await;
+    match done {
+        Err(error) if !attempts.retries.allow(&error) && !is_too_large(&error) => Err(error),
+        _ => Ok(None),
+    }
+}
+
 async fn run_as_planned(cx: &mut Context<'_>, statements: &[&PlannedStatement]) -> Result<Count, ClusterError> {
     let Some(first) = statements.first() else { return Ok(Count::default()) };
     let marks = Marks::of(cx, first.index).await?;

@@ -51,7 +51,7 @@ impl<'a> Scope<'a> {
         parts: &'a Chunks,
     ) -> Result<Self, ClusterError> {
         let (named, sql) = (&statement.effect.tables, (&*statement.execute, dialect_of(plan, statement)));
-        let explained = rows_examined(&mut open.session, sql, named).await;
+        let explained = rows_examined(&mut open.session, sql, named, Some(parts)).await;
         let mut examined = explained.unwrap_or(u64::MAX);
         let mut most = statement.rows().and_then(|rows| rows.whole_up_to).unwrap_or(DEFAULT_MAX_UNCHUNKED_ROWS);
         if explained > Some(1) {

@@ -51,8 +51,8 @@ impl MigrationSession {
     /// Runs the migration's SETs and queries up to statement index `to`. Those up to `passed` have run in an earlier session, so of
     /// these only SETs that always give the same result are repeated.
     pub(crate) async fn advance(&mut self, plan: &Plan, to: usize, passed: usize) -> Result<(), ClusterError> {
-        let from = self.done;
-        for statement in plan.statements.iter().filter(|one| one.index > from && one.index <= to) {
+        let first = plan.statements.partition_point(|one| one.index <= self.done);
+        for statement in plan.statements[first..].iter().take_while(|one| one.index <= to) {
             let is_new = statement.index > passed;
             for step in statement.source.steps.iter().filter(|step| is_new || step.constant && !step.sql.is_empty()) {
                 self.step(step).await.map_err(|error| with_statement_location(error, statement))?;

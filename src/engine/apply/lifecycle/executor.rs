@@ -22,7 +22,7 @@ use crate::engine::apply::step::{
 use crate::engine::apply::watch::{catch_up, signs, write_watch};
 use crate::engine::apply::{session, trigger_cache, verify};
 use crate::engine::runtime::signals::Stop;
-use crate::plan::Batch;
+use crate::plan::{Batch, Method};
 use crate::run::{Action, Answer, Before, Direction, Extent, FollowUp, Goal, Preparation, State};
 
 /// The context of a run, and the drivers that keep something from one action to the next.
@@ -92,6 +92,7 @@ impl<'a> Executor<'a> {
                 Preparation::EndKept => end_revertible_swaps(cx).await.map_err(answer_for_error)?,
                 Preparation::BeginPass => before_first_node(cx, state).await?,
                 Preparation::EvictionPause if !cx.runs_node_by_node => {}
+                Preparation::PurgePause if cx.plan.passes.iter().all(|pass| pass.method == Method::Rows) => {}
                 Preparation::PurgePause | Preparation::EvictionPause => prepare_purge_pause(cx).await,
                 Preparation::StopReplication => {
                     let node = cx.nodes.mode.node_out_of_service;
@@ -239,7 +240,7 @@ async fn reload_triggers(cx: &mut Context<'_>, state: &State, action: &Action, a
     let statements = match *answer {
         Answer::Done => cx.pass.statements(),
         // A batch has moved `cx.pass` on to its last statement.
-        Answer::PassesDone(sent) => Batch::of(cx.plan, state.pass, sent).statements,
+        Answer::PassesDone(sent) | Answer::RowsFailedAfter(sent, _) => Batch::of(cx.plan, state.pass, sent).statements,
         _ => return,
     };
     let nodes = action.node().map_or(0..cx.nodes.len(), |node| node..node + 1);

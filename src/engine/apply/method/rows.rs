@@ -3,10 +3,11 @@
 use tokio::time::Instant;
 
 use crate::cluster::ClusterError;
-use crate::engine::apply::backfill::{Count, Stage, run_unit, stage_of, with_progress};
+use crate::engine::apply::backfill::{Count, Stage, run_unit, run_unit_in_batch, stage_of, with_progress};
 use crate::engine::apply::context::{Context, answer_for_error};
 use crate::engine::apply::step::standby_fence;
 use crate::engine::apply::watch::{catch_up, write_watch};
+use crate::engine::runtime::signals::Stop;
 use crate::event::Event;
 use crate::plan::MAX_ROWS_PER_TRANSACTION;
 use crate::run::Answer;
@@ -31,18 +32,7 @@ pub(crate) async fn run(cx: &mut Context<'_>) -> Answer {
             if let Err(error) = Box::pin(standby_fence::remove(cx, statements.iter().copied())).await {
                 return answer_for_error(error);
             }
-            let statement = statements.last().map_or(0, |statement| statement.index);
-            let (Count { changed: rows, chunks, .. }, seconds) = (count, started.elapsed().as_secs_f64());
-            cx.report(Event::RowsFinished { statement, rows, seconds, chunks });
-            if let Some(deletion) = statements.last().and_then(|it| it.deletes.as_ref())
-                && rows > MAX_ROWS_PER_TRANSACTION
-            {
-                cx.hint(format!(
-                    "The file of {0} keeps its size. To give the space back: schema apply -e {1}",
-                    deletion.table,
-                    shell_word(&format!("OPTIMIZE TABLE {}", deletion.table.quoted()))
-                ));
-            }
+            report_finished(cx, count, started);
             Answer::Done
         }
         Err(error @ (ClusterError::Server { .. } | ClusterError::Unsupported(_))) => {
@@ -54,6 +44,40 @@ pub(crate) async fn run(cx: &mut Context<'_>) -> Answer {
         }
         // It is unknown whether the last transaction committed. The progress mark will show it.
         Err(error) => Answer::Unsure(error.to_string()),
+    }
+}
+
+/// Runs the DML of the current pass within a batch, and returns how many rows it has changed. `None`: it needs [`run`].
+pub(super) async fn run_in_batch(cx: &mut Context<'_>, stop: &Stop) -> Result<Option<u64>, Answer> {
+    let (statements, started) = (cx.pass.statements(), Instant::now());
+    if cx.nodes.renew_lease().await.is_err() {
+        return Ok(None);
+    }
+    let changed = tokio::select! {
+        biased;
+        changed = Box::pin(run_unit_in_batch(cx, &statements)) => changed,
+        // A statement may wait long for a client's row. Its progress mark will show whether it has committed.
+        () = stop.wait_for_request() => return Err(Answer::Unsure("The batch was interrupted.".to_owned())),
+    };
+    cx.timings.seconds.rows += started.elapsed().as_secs_f64();
+    match changed {
+        Ok(count) => Ok(count.inspect(|count| report_finished(cx, *count, started)).map(|count| count.changed)),
+        Err(error @ (ClusterError::Server { .. } | ClusterError::Unsupported(_))) => {
+            Err(Answer::Failed(with_progress(cx, &statements, error.into()).await))
+        }
+        Err(error) => Err(Answer::Unsure(error.to_string())),
+    }
+}
+
+fn report_finished(cx: &mut Context<'_>, Count { changed: rows, chunks, .. }: Count, started: Instant) {
+    let Some(&last) = cx.pass.statements().last() else { return };
+    cx.report(Event::RowsFinished { statement: last.index, rows, seconds: started.elapsed().as_secs_f64(), chunks });
+    if let Some(deletion) = last.deletes.as_ref().filter(|_| rows > MAX_ROWS_PER_TRANSACTION) {
+        cx.hint(format!(
+            "The file of {0} keeps its size. To give the space back: schema apply -e {1}",
+            deletion.table,
+            shell_word(&format!("OPTIMIZE TABLE {}", deletion.table.quoted()))
+        ));
     }
 }
 

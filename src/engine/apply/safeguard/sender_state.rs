@@ -1,6 +1,6 @@
 //! What the sender knows from one statement to the next.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -63,6 +63,12 @@ pub(crate) struct SenderState {
     pub(crate) aborted_at: Option<Instant>,
     /// The longest that a statement in TOI has taken, and the number of the plan's statement that it served.
     pub(crate) longest_stall: (Duration, usize),
+    /// When the nodes were last asked for SQL threads, and those were stopped.
+    pub(crate) replication_checked: Option<Instant>,
+    /// When the nodes were last seen to agree on the tables of a batch's row changes.
+    pub(crate) sound_tables: BTreeMap<TableName, Instant>,
+    /// The helper tables that are known to exist.
+    pub(crate) helper_tables: BTreeSet<String>,
     waits_in_vain: u32,
 }
 
@@ -82,6 +88,9 @@ impl SenderState {
             busy: BTreeSet::new(),
             aborted_at: None,
             longest_stall: (Duration::ZERO, 0),
+            replication_checked: None,
+            sound_tables: BTreeMap::new(),
+            helper_tables: BTreeSet::new(),
             waits_in_vain: 0,
         }
     }
@@ -94,7 +103,7 @@ impl SenderState {
 
     /// Also ends a series whose action was cancelled.
     pub(crate) async fn end_series(&mut self) {
-        self.is_in_series = false;
+        (self.is_in_series, self.replication_checked) = (false, None);
         self.purge.end().await;
         self.close_sessions().await;
     }

@@ -151,6 +151,9 @@ impl<'a> Context<'a> {
     /// Creates a helper table in the journal's database if it is missing, and returns its quoted name.
     pub(crate) async fn ensure_helper_table(&mut self, name: &str, columns: &str) -> Result<String, ClusterError> {
         let table = format!("{}.{name}", self.run.writer.database());
+        if self.nodes.sender.helper_tables.contains(&table) {
+            return Ok(table);
+        }
         match self.nodes.writer_observer().await?.query(&format!("SELECT 1 FROM {table} LIMIT 0")).await {
             Err(error) if error.code() == Some(server_error::NO_SUCH_TABLE) => {
                 let create = format!("CREATE TABLE IF NOT EXISTS {table} ({columns}) ENGINE=InnoDB");
@@ -160,6 +163,7 @@ impl<'a> Context<'a> {
             }
             answer => drop(answer?),
         }
+        self.nodes.sender.helper_tables.insert(table.clone());
         Ok(table)
     }
 

@@ -17,7 +17,7 @@ use crate::engine::apply::safeguard::speller::{NotDone, Ordered, Request};
 use crate::engine::apply::safeguard::write_hold::WriteHold;
 use crate::event::Event;
 use crate::ordering::{DdlFootprint, Form};
-use crate::plan::WRITE_STALL;
+use crate::plan::{BATCH_CHECK_INTERVAL, WRITE_STALL};
 use crate::run::{Fault, FaultKind};
 use crate::sql::{SessionSetup, TableName, without_secrets};
 
@@ -73,8 +73,11 @@ impl Sender<'_, '_> {
             if !locked.is_empty() {
                 self.protect_procedures().await?;
             }
-            if !locked.is_empty() || !request.is_own {
+            let is_checked = matches!(via, Via::Batch(_))
+                && self.nodes().sender.replication_checked.is_some_and(|at| at.elapsed() < BATCH_CHECK_INTERVAL);
+            if (!locked.is_empty() || !request.is_own) && !is_checked {
                 Box::pin(self.nodes().stop_replication(None)).await?;
+                self.nodes().sender.replication_checked = Some(Instant::now());
             }
             self.pause_purge().await;
             let Nodes { connector, all, .. } = self.nodes();

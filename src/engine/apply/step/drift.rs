@@ -17,10 +17,12 @@ use crate::plan::{Method, Plan, PlannedStatement};
 use crate::sql::Dialect;
 use crate::verify::{SchemaSnapshot, Scope};
 
-/// For each table of a pass that earlier statements changed: the last such statement, and the predicted fingerprint.
-fn predicted_fingerprints(plan: &Plan, pass: usize) -> BTreeMap<TableName, (usize, String)> {
-    let Some(pass) = plan.passes.get(pass) else { return BTreeMap::new() };
-    let first = pass.statements.iter().min().copied().unwrap_or_default();
+/// For each table of `statements` that was changed before statement `first`: the last such statement, and the predicted fingerprint.
+pub(crate) fn predicted_fingerprints(
+    plan: &Plan,
+    first: usize,
+    statements: &[&PlannedStatement],
+) -> BTreeMap<TableName, (usize, String)> {
     let (mut known, mut copied) = (BTreeMap::new(), BTreeSet::new());
     for statement in plan.statements.iter().filter(|statement| statement.index < first) {
         for table in &statement.effect.tables {
@@ -33,8 +35,7 @@ fn predicted_fingerprints(plan: &Plan, pass: usize) -> BTreeMap<TableName, (usiz
             known.insert(left.table.clone(), (statement.index, left.definition.clone()));
         }
     }
-    let own = plan.statements.iter().filter(|statement| pass.statements.contains(&statement.index));
-    let concerned: BTreeSet<&TableName> = own.flat_map(|statement| &statement.effect.tables).collect();
+    let concerned: BTreeSet<&TableName> = statements.iter().flat_map(|statement| &statement.effect.tables).collect();
     known.retain(|table, _| concerned.contains(table));
     known
 }
@@ -47,7 +48,7 @@ pub(crate) async fn check_definitions(
     reported: &mut BTreeSet<TableName>,
     looks: &mut [Result<Look, ClusterError>],
 ) {
-    let foreseen = predicted_fingerprints(pass.plan, pass.number);
+    let foreseen = predicted_fingerprints(pass.plan, pass.first_index(), &pass.statements());
     if foreseen.is_empty() {
         return;
     }
@@ -177,7 +178,9 @@ mod tests {
             (["TOI", "TOI"], 2, None),
             (["TOI", "TOI"], 3, Some(2)),
         ] {
-            let known = predicted_fingerprints(&plan(methods), pass);
+            let plan = plan(methods);
+            let own = plan.statements_of(pass);
+            let known = predicted_fingerprints(&plan, own[0].index, &own);
             let expected = expected.map(|index| (table.clone(), (index, format!("after {index}"))));
             assert_eq!(known, expected.into_iter().collect(), "{methods:?} {pass}");
         }

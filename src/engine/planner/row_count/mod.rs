@@ -12,7 +12,7 @@ pub(in crate::engine) use chunk_objections::ChunkCandidate;
 use crate::cluster::facts::row_history;
 use crate::cluster::{ClusterError, Connector, Node, Session, quote_name};
 use crate::dml::DeleteHistory;
-use crate::dml::{Head, MatchedRows, written_rows_query};
+use crate::dml::{Chunks, Head, MatchedRows, Selection, written_rows_query};
 use crate::engine::scratch::session::{self, only_reads};
 use crate::plan::facts::{TableFacts, TableName};
 use crate::plan::{Analysis, Deletion, MAX_ROWS_PER_TRANSACTION, RowBytes, StatementRole, max_unchunked_rows};
@@ -22,12 +22,17 @@ use crate::sql::Dialect;
 const COUNT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How many rows EXPLAIN expects a row change to examine. EXPLAIN evaluates functions, also those in views, so it is not asked
-/// if one could have side effects.
+/// if one could have side effects. Nor is it asked about a row that is named by the key of its `parts`.
 pub(crate) async fn rows_examined(
     session: &mut Session,
     (sql, dialect): (&str, Dialect),
     tables: &[TableName],
+    parts: Option<&Chunks>,
 ) -> Option<u64> {
+    let is_lookup = |parts: &Chunks| Selection::of(sql, dialect).is_some_and(|it| it.finds_one_row(&parts.key));
+    if parts.filter(|parts| tables == std::slice::from_ref(&parts.table)).is_some_and(is_lookup) {
+        return Some(1);
+    }
     if !only_reads(session, sql, tables).await {
         return None;
     }
@@ -99,12 +104,14 @@ impl Counter<'_> {
     }
 
     async fn count(&self, session: &mut Session, analysis: &mut Analysis) {
-        let tables: Vec<TableName> = analysis.effect.tables.iter().chain(&analysis.mentions).cloned().collect();
+        let tables =
+            Vec::from_iter(BTreeSet::from_iter(analysis.effect.tables.iter().chain(&analysis.mentions).cloned()));
         let (facts, sql) = (&analysis.backfill, (&*analysis.source.sql, analysis.dialect));
         let targets = facts.targets.max(1);
-        let has_chunks = facts.rows.as_ref().is_some_and(|rows| rows.parts.is_some());
+        let parts = facts.rows.as_ref().and_then(|rows| rows.parts.as_ref());
+        let has_chunks = parts.is_some();
         let row = RowBytes::of(analysis.data.weighs.iter().flatten().filter_map(|table| self.sizes.get(table)));
-        let examined = rows_examined(session, sql, &tables).await.map(|rows| rows.saturating_mul(targets));
+        let examined = rows_examined(session, sql, &tables, parts).await.map(|rows| rows.saturating_mul(targets));
 
         let is_undecided = !has_chunks || examined.is_some_and(|rows| (2..=MAX_ROWS_PER_TRANSACTION).contains(&rows));
         let weighed = is_undecided && row.may_hide_long_rows() && facts.matched.iter().any(MatchedRows::may_be_long);
