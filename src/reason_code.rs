@@ -12,7 +12,7 @@ pub(crate) enum Consequence {
     /// Damage by our own doing: a lost or wrong write, a lost node, a hang, a stall, a wrong replica or backup, a leak. The plan takes a
     /// method without it, or the run asks.
     Harm,
-    /// The plain client suffers it too, and no run can prevent it. `docs/concepts/guarantees.md` lists exactly these.
+    /// The plain client suffers it too, and no run can prevent it. `docs/reference/beyond-our-reach.md` lists exactly these.
     BeyondReach,
 }
 
@@ -333,9 +333,9 @@ mod tests {
 
     #[test]
     fn the_guarantees_name_exactly_what_is_beyond_our_reach() {
-        let page = include_str!("../docs/concepts/guarantees.md");
-        let section = page.split("\n## ").find(|section| section.starts_with("Beyond our reach")).unwrap();
-        let named = section.lines().filter_map(|line| line.strip_prefix("| `")?.split('`').next());
+        let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/reference/beyond-our-reach.md"))
+            .unwrap();
+        let named = page.lines().filter_map(|line| line.strip_prefix("| `")?.split('`').next());
         let beyond = ReasonCode::ALL.iter().filter(|code| code.consequence() == Consequence::BeyondReach);
         assert_eq!(Vec::from_iter(named), Vec::from_iter(beyond.map(|code| code.as_str())));
     }

@@ -25,8 +25,7 @@ pub(super) fn migrations(folders: &[PathBuf], selection: &Selection) -> Result<V
     for folder in folders {
         let files = files_in(folder)?;
         let deciding = |(name, path): (String, PathBuf)| Some((name, framework_deciding_by(&path)?));
-        let mut beside =
-            files.iter().cloned().chain(files_naming(folder)).filter(|(name, _)| !selection.excludes(name));
+        let mut beside = files.iter().cloned().chain(files_above(folder)).filter(|(name, _)| !selection.excludes(name));
         if let Some((name, (framework, command))) = beside.find_map(deciding) {
             return Err(refused(format!("`{name}` is a file of {framework}, which decides what runs."))
                 .hint(format!("Let {framework} run it: `schema migrate -- {command}`."))
@@ -68,15 +67,24 @@ fn files_in(folder: &Path) -> Result<Vec<(String, PathBuf)>, Failure> {
     Ok(files)
 }
 
-/// The changelogs and settings in the two folders above, as far as they name this one.
-fn files_naming(folder: &Path) -> Vec<(String, PathBuf)> {
+/// The files above a folder that are about it: changelogs that name it, and Flyway's settings if they name it or no location at all.
+fn files_above(folder: &Path) -> Vec<(String, PathBuf)> {
+    /// As from `src/main/resources/db/migration` to the project.
+    const MOST_LEVELS: usize = 5;
     let (folder, mut found) = (folder.canonicalize().unwrap_or_default(), Vec::new());
     let own_name = folder.file_name().unwrap_or_default().as_encoded_bytes();
-    for (above, prefix) in folder.ancestors().skip(1).zip(["../", "../../"]) {
-        for path in above.read_dir().into_iter().flatten().flatten().map(|entry| entry.path()) {
-            if framework_deciding_by(&path).is_some() && read_file(&path).is_ok_and(|it| find(&it, own_name).is_some())
-            {
-                found.push((format!("{prefix}{}", path.file_name().unwrap_or_default().display()), path));
+    for (level, above) in folder.ancestors().enumerate().skip(1).take(MOST_LEVELS) {
+        let mut names =
+            ["flyway.conf", "flyway.toml", "conf/flyway.conf", "conf/flyway.toml"].map(PathBuf::from).to_vec();
+        let beside = above.read_dir().into_iter().flatten().flatten().filter(|_| level <= 2);
+        names.extend(beside.map(|entry| PathBuf::from(entry.file_name())));
+        for (name, path) in names.iter().map(|name| (name, above.join(name))) {
+            let is_about_it = |text: Vec<u8>| {
+                find(&text, own_name).is_some()
+                    || name.file_stem() == Some("flyway".as_ref()) && find(&text, b"locations").is_none()
+            };
+            if framework_deciding_by(&path).is_some() && read_file(&path).is_ok_and(is_about_it) {
+                found.push((format!("{}{}", "../".repeat(level), name.display()), path));
             }
         }
     }
@@ -85,16 +93,27 @@ fn files_naming(folder: &Path) -> Vec<(String, PathBuf)> {
 
 /// The framework and its command, if the file is a master changelog of Liquibase, or changes which files Flyway takes.
 fn framework_deciding_by(path: &Path) -> Option<(&'static str, &'static str)> {
-    const FLYWAY_KEYS: [&str; 5] =
-        ["target", "cherryPick", "MigrationPrefix", "MigrationSeparator", "MigrationSuffixes"];
+    const FLYWAY_DEFAULTS: [(&str, &str); 6] = [
+        ("target", "latest"),
+        ("cherryPick", ""),
+        ("sqlMigrationPrefix", "V"),
+        ("repeatableSqlMigrationPrefix", "R"),
+        ("sqlMigrationSeparator", "__"),
+        ("sqlMigrationSuffixes", ".sql"),
+    ];
     let text = || read_file(path).map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).unwrap_or_default();
-    let is_deciding = |line: &str| {
-        let key = line.split_once('=').map_or("", |(key, _)| key.trim());
-        !key.starts_with('#') && FLYWAY_KEYS.iter().any(|it| key.ends_with(it))
+    let is_deciding = |(key, value): (&str, &str)| {
+        let (key, value) = (key.trim().trim_start_matches("flyway."), value.trim_matches([' ', '"', '[', ']']));
+        FLYWAY_DEFAULTS.iter().any(|(known, default)| *known == key && *default != value && !value.is_empty())
     };
     match (path.file_stem()?.to_str()?, path.extension()?.to_str()?.to_lowercase().as_str()) {
-        ("flyway", "conf" | "toml") => text().lines().any(is_deciding).then_some(("Flyway", "flyway migrate")),
-        (_, "xml" | "yaml" | "yml" | "json" | "groovy") if path.is_file() => {
+        _ if !path.is_file() => None,
+        ("flyway", "conf" | "toml") => text()
+            .lines()
+            .filter_map(|line| line.split_once('='))
+            .any(is_deciding)
+            .then_some(("Flyway", "flyway migrate")),
+        (_, "xml" | "yaml" | "yml" | "json" | "groovy") => {
             text().contains("databaseChangeLog").then_some(("Liquibase", "liquibase update"))
         }
         _ => None,
@@ -112,6 +131,13 @@ mod tests {
             ("master.yaml", "databaseChangeLog:\n- include: {file: other/V1__a.sql}", false),
             ("changes/master.groovy", "databaseChangeLog {}", true),
             ("changes/flyway.conf", "flyway.target=1", true),
+            ("flyway.conf", "flyway.target=1", true),
+            ("flyway.conf", "flyway.target=1\nflyway.locations=filesystem:other", false),
+            (
+                "flyway.conf",
+                "flyway.placeholders.target=prod\nflyway.target=latest\nflyway.sqlMigrationPrefix=V",
+                false,
+            ),
             ("flyway.conf", "flyway.locations=filesystem:changes\n# flyway.target=1", false),
         ] {
             let root = tempfile::tempdir().unwrap();

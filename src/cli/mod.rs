@@ -14,6 +14,7 @@ mod help;
 mod input;
 mod metrics;
 mod pacing;
+mod past_runs;
 mod planning;
 #[cfg(test)]
 mod reference_test;

@@ -26,6 +26,22 @@ pub(super) struct PacingArgs {
     replicas: Vec<String>,
 }
 
+/// When and how fast a schema change may work.
+#[derive(Clone, Debug, clap::Args)]
+pub(super) struct RunPacingArgs {
+    #[command(flatten)]
+    times: PacingArgs,
+    /// The share of the time in which row changes and copies work, such as 25%. `schema throttle` changes it meanwhile.
+    #[arg(long, value_name = "SHARE", value_parser = percent)]
+    throttle: Option<u8>,
+}
+
+impl RunPacingArgs {
+    pub(super) fn applied_over(&self, configured: Pacing) -> Pacing {
+        Pacing { throttle: self.throttle, ..self.times.applied_over(configured) }
+    }
+}
+
 impl PacingArgs {
     /// What was typed, in the place of what is configured.
     pub(super) fn applied_over(&self, configured: Pacing) -> Pacing {

@@ -26,6 +26,12 @@ pub(super) struct RequestArgs {
     /// Migrate to the schema of this folder, as `schema diff` prints it.
     #[arg(long, value_name = "FOLDER", conflicts_with_all = ["files", "execute", "once", "baseline", "take_over", "down", "framework", "placeholders"])]
     to: Option<PathBuf>,
+    /// Convert all tables of the database to utf8mb4. Each column keeps the kind of its collation.
+    #[arg(long, conflicts_with_all = ["to", "files", "execute", "once", "baseline", "undo_baseline", "take_over", "down", "framework", "placeholders"])]
+    to_utf8mb4: bool,
+    /// Write the script that a refusal proposes to this file, and run nothing.
+    #[arg(long, value_name = "FILE")]
+    write_script: Option<PathBuf>,
     #[command(flatten)]
     ignore: IgnoreArgs,
     #[command(flatten)]
@@ -129,7 +135,7 @@ impl RequestArgs {
 
     /// What the engine is to plan, and whether it is about to run.
     pub(super) fn request(&self, to_run: bool) -> Result<Request, Failure> {
-        let texts = if self.to.is_some() { Vec::new() } else { self.texts()? };
+        let texts = if self.to.is_some() || self.to_utf8mb4 { Vec::new() } else { self.texts()? };
         Ok(Request {
             carried: None,
             swaps_back: Vec::new(),
@@ -153,11 +159,21 @@ impl RequestArgs {
 
     /// Whether neither statements nor a declarative schema are given.
     pub(super) fn names_nothing(&self) -> bool {
-        self.to.is_none() && self.input.is_empty()
+        self.to.is_none() && !self.to_utf8mb4 && self.input.is_empty()
     }
 
-    /// The declarative schema of `--to`.
+    /// With `--write-script`, ends the command after writing that file.
+    pub(super) fn write_script_if_wanted(&self, plan: &crate::plan::Plan) -> Result<(), Failure> {
+        self.write_script
+            .as_ref()
+            .map_or(Ok(()), |file| Err(super::refusal::write_script(plan, file).unwrap_or_else(|it| it)))
+    }
+
+    /// The declarative schema of `--to` or `--to-utf8mb4`.
     pub(super) fn wanted_schema(&self) -> Result<Option<Folder>, Failure> {
+        if self.to_utf8mb4 {
+            return self.databases.require().map(|()| Some(Folder::of_conversion(&self.ignore)));
+        }
         self.to
             .as_ref()
             .map(|path| self.databases.require().and_then(|()| Folder::read(path, &self.ignore)))

@@ -1,10 +1,15 @@
 //! What a command says when its plan is refused.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 
-use super::terminal::consent::command_with;
+use super::terminal::consent::{command_with, this_command_with};
+use super::terminal::output;
 use crate::failure::Failure;
-use crate::plan::Plan;
+use crate::plan::{Plan, PlannedStatement};
+use crate::reason_code::ReasonCode;
+use crate::sql::without_secrets;
+use crate::text::shell_word;
 
 /// Adds the ways on. People paste the next command without reading it, so that one only shows the plan: an override stands in the
 /// text. `typed` are the arguments of this command.
@@ -16,8 +21,44 @@ pub(super) fn with_next_steps(mut failure: Failure, plan: &Plan, typed: impl Ite
             failure = failure.hint(format!("To take that risk, add `{option}`."));
         }
     }
+    if let Some(next) = next_for_script(plan) {
+        return failure.next(next);
+    }
     let kept = typed.filter(|word| !["--dry-run", "--detach", "-v", "-q", "--quiet"].contains(&word.as_str()));
     failure.next(command_with(kept, "--dry-run -v"))
+}
+
+/// The script that a refusal proposes in the place of its file, with the statement that it is proposed at.
+fn proposed_script(plan: &Plan) -> Option<(&PlannedStatement, &str)> {
+    plan.refused().find_map(|statement| {
+        let advice = statement.alternatives.iter().find(|it| it.is(ReasonCode::ChangeTogether))?;
+        Some((statement, advice.text.split_once('\n')?.1))
+    })
+}
+
+/// The command that writes the proposed script to a file, if there is one.
+pub(super) fn next_for_script(plan: &Plan) -> Option<String> {
+    let can_write = std::env::args().any(|word| word == "plan" || word == "apply");
+    proposed_script(plan).filter(|_| can_write).map(|_| this_command_with("--write-script together.sql"))
+}
+
+/// Writes the proposed script, and returns the refusal that says so. An existing file is never replaced.
+pub(super) fn write_script(plan: &Plan, file: &Path) -> Result<Failure, Failure> {
+    let wrong = |why: &str| Failure::usage(format!("{why} Nothing was changed."));
+    let (statement, script) = proposed_script(plan).ok_or_else(|| wrong("The plan proposes no script."))?;
+    if plan.statements.iter().any(|it| without_secrets(&it.source.sql) != it.source.sql) {
+        return Err(wrong(
+            "The migration holds a secret, which the script would lack. Put that statement into a file of its own.",
+        ));
+    }
+    if file.exists() {
+        return Err(wrong(&format!("`{}` exists already.", file.display())));
+    }
+    output::save(file, format!("{script}\n").as_bytes(), output::Readers::All)?;
+    let (name, source) = (file.display().to_string(), &statement.source);
+    let database = source.database.as_ref().map(|it| format!(" --database {}", shell_word(it))).unwrap_or_default();
+    let text = format!("`{name}` has the script that takes the place of {}. Nothing was changed.", source.file);
+    Ok(Failure::refused(text).next(format!("schema plan{database} {}", shell_word(&name))))
 }
 
 #[cfg(test)]

@@ -8,7 +8,9 @@ use crate::cluster::{Connector, Node};
 use crate::engine::commands::wanted::{Differ, Present};
 use crate::failure::Failure;
 use crate::sql::{Dialect, ServerVersion};
-use crate::wanted::{IGNORE_FILE, Ignored, Migration, Schema, drops_everything, read_files, refuse_drop_by_empty_file};
+use crate::wanted::{
+    IGNORE_FILE, Ignored, Migration, Schema, drops_everything, in_utf8mb4, read_files, refuse_drop_by_empty_file,
+};
 
 /// What a declarative schema says nothing about.
 #[derive(Clone, Debug, Default, clap::Args)]
@@ -26,13 +28,19 @@ pub(super) struct Folder {
     path: PathBuf,
     pub(super) files: Vec<(String, Vec<u8>)>,
     pub(super) ignored: Ignored,
+    /// There are no files: the wanted schema is the present one, in utf8mb4.
+    is_conversion: bool,
 }
 
 impl Folder {
     /// A folder that is yet to be made.
     pub(super) fn empty(path: &Path, args: &IgnoreArgs) -> Self {
         let ignored = Ignored { objects: args.ignore.clone(), partitions: args.ignore_partitions.clone() };
-        Self { path: path.to_owned(), files: Vec::new(), ignored }
+        Self { path: path.to_owned(), files: Vec::new(), ignored, is_conversion: false }
+    }
+
+    pub(super) fn of_conversion(args: &IgnoreArgs) -> Self {
+        Self { is_conversion: true, ..Self::empty(Path::new("utf8mb4"), args) }
     }
 
     /// Reads the `.sql` files of a folder and of those in it, or one file.
@@ -62,7 +70,7 @@ impl Folder {
         }
         paths.sort();
         let files = paths.iter().map(|path| Ok((path.display().to_string(), read_file(path)?)));
-        Ok(Self { path: path.to_owned(), files: files.collect::<Result<_, Failure>>()?, ignored })
+        Ok(Self { path: path.to_owned(), files: files.collect::<Result<_, Failure>>()?, ignored, is_conversion: false })
     }
 
     /// All objects of the files, also the ignored ones.
@@ -85,6 +93,9 @@ impl Folder {
         database: Option<&str>,
         may_drop_all: bool,
     ) -> Result<Migration, Failure> {
+        if self.is_conversion {
+            return differ.migration(present, &in_utf8mb4(&present.schema)).await;
+        }
         let mut wanted = self.wanted(database)?;
         present.refuse_unknown(&wanted)?;
         if !may_drop_all && drops_everything(&present.schema, &wanted) {
@@ -138,12 +149,18 @@ impl Folder {
                         accepted.iter().any(|it| it == DROP_ALL_ACCEPT_CODE),
                     )
                     .await?;
-                let script = migration.script(&present.usual_mode);
-                all.extend((!migration.steps.is_empty()).then(|| Pending {
-                    database: database.clone(),
-                    script,
-                    migration,
-                }));
+                let mut script = migration.script(&present.usual_mode);
+                if self.is_conversion {
+                    let version = connector.observe(node, async |session| session.version()).await?;
+                    script.extend(present.conversion_of_defaults(database, Dialect::new(version)));
+                }
+                all.extend(
+                    (!migration.steps.is_empty() || self.is_conversion && !script.is_empty()).then(|| Pending {
+                        database: database.clone(),
+                        script,
+                        migration,
+                    }),
+                );
             }
             Ok(all)
         };

@@ -17,8 +17,9 @@ pub(crate) const CODE_PREFIX: &str = "lint:";
 const SERVER_BUG: &str = "known-server-bug";
 
 /// The planner knows better than the other rules: it has the sizes, the rows and the methods.
-const RULES_RUN_ON_PLANS: [&str; 8] = [
+const RULES_RUN_ON_PLANS: [&str; 9] = [
     SERVER_BUG,
+    super::rules::redundant_index::ID,
     "lost-attribute",
     "not-null-without-default",
     "rename-column",
@@ -139,6 +140,8 @@ mod tests {
             ("ALTER TABLE t MODIFY b INT FIRST", "1 lint:column-order"),
             ("CREATE TABLE u (a INT)", "1 lint:missing-primary-key"),
             ("CREATE TABLE u (a INT PRIMARY KEY) ENGINE=MyISAM", "1 lint:non-innodb-engine"),
+            ("CREATE INDEX k ON t (a, b); CREATE INDEX l ON t (a)", "2 lint:redundant-index"),
+            ("CREATE INDEX k ON t (a); CREATE INDEX l ON t (a, b); DROP INDEX k ON t", ""),
             ("ALTER TABLE t MODIFY id BIGINT AUTO_INCREMENT", ""),
             ("RENAME TABLE t TO u; CREATE VIEW t AS SELECT * FROM u", ""),
             ("CREATE TABLE u (a INT); ALTER TABLE u ADD id INT NOT NULL PRIMARY KEY", ""),

@@ -37,7 +37,7 @@ pub(crate) mod in_plan;
 mod methods;
 mod row_queries;
 mod rule;
-mod rules;
+pub(crate) mod rules;
 mod settings;
 mod stall;
 mod stats;

@@ -129,6 +129,7 @@ mod tests {
             ),
             ("--changeset a:1 dbms:h2\nDO 1;\n--changeset a:1 dbms:mariadb\nDO 2;", Some("a:1, DO 2")),
             ("--changeset a:1\nDO 1;\n--changeset a:1\nDO 2;", None),
+            ("--changeset a:1\nDO '/*! x */';", Some("a:1, DO '/*! x */'")),
             ("--changeset a:1\n/*!50000 DROP TABLE a */;", None),
             ("--changeset a:1 stripComments:false\nDO 1 /*!50000 +1 */;", Some("a:1, DO 1 /*!50000 +1 */")),
             ("--changeset a:1\n--precondition-sql-check expectedResult:1 SELECT 0\n--changeset a:2\nDO 2;", None),

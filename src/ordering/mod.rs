@@ -1,4 +1,4 @@
-//! Orders DDL in TOI against every write set that could lock its tables (docs/troubleshooting/hangs.md).
+//! Orders DDL in TOI against every write set that could lock its tables (docs/reference/hangs-details.md).
 //!
 //! Galera lets a write set wait for earlier DDL only if the two share a certification key. But an applier locks more
 //! tables than its write set has keys for. If it takes a lock that the DDL needs, each waits for the other for ever.

@@ -25,7 +25,7 @@ use crate::verify::Definition;
 
 /// How long the checks that a batch shares hold: that its tables are tiny, unlocked and equal, and that no SQL thread runs.
 pub(crate) const BATCH_CHECK_INTERVAL: Duration = Duration::from_millis(900);
-/// The most passes in a batch. A pause takes effect only between batches.
+/// The most passes in a batch.
 const MAX_PASSES: usize = 100;
 /// The fewest passes of a plan whose batches take in tables that exist already. A shorter plan would save little. It keeps a journal
 /// entry for each statement, with which a killed run can resume even after somebody else has changed such a table.

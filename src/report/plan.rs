@@ -10,6 +10,7 @@ use super::style::count;
 use super::{Style, files, one_line, printable, warnings};
 use crate::ddl;
 use crate::groups::grouped;
+use crate::lint::rules::redundant_index;
 use crate::migration::{Evidence, Framework};
 use crate::ordering::SMALL_FILE_BYTES;
 use crate::plan::check::{Finding, Verdict};
@@ -20,7 +21,9 @@ use crate::sql::{Dialect, ServerVersion};
 use crate::text::{first_few, seconds};
 
 /// A longer table leaves out routine statements, after the first few.
-const MOST_ROWS: usize = 25;
+pub(crate) const MOST_ROWS: usize = 25;
+/// A statement that takes less counts as quick.
+pub(crate) const QUICK_SECONDS: f64 = 1.0;
 
 /// How much a page says.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -88,7 +91,8 @@ fn listed_statements(plan: &Plan, detail: Detail) -> (Vec<&[PlannedStatement]>, 
 }
 
 fn is_routine(statement: &PlannedStatement) -> bool {
-    let is_quick = !statement.touches_cluster() || statement.estimate.total_seconds.is_some_and(|total| total < 1.0);
+    let is_quick =
+        !statement.touches_cluster() || statement.estimate.total_seconds.is_some_and(|total| total < QUICK_SECONDS);
     match statement.method() {
         Method::Refuse => true,
         Method::Toi | Method::Rows => is_quick && statement.destroys.is_empty(),
@@ -257,7 +261,11 @@ fn verdict(plan: &Plan, findings: &[Finding], style: Style) -> String {
         [] => {
             let steps = plan.statements.len();
             let steps = if steps > all { format!(", sent as {steps}") } else { String::new() };
-            format!("{} {}", style.good(&format!("Can run: {}{steps}.", count(all, "statement"))), totals(plan))
+            let verdict = match plan.statements.iter().any(|it| it.outlasts_any_limit(&plan.policy)) {
+                true => style.warn(&format!("Runs over max_stall: {}{steps}.", count(all, "statement"))),
+                false => style.good(&format!("Can run: {}{steps}.", count(all, "statement"))),
+            };
+            format!("{verdict} {}", totals(plan))
         }
         [_] if all == 1 => style.bad("Refused: nothing will run."),
         [one] => style.bad(&one_line(&format!(
@@ -267,7 +275,7 @@ fn verdict(plan: &Plan, findings: &[Finding], style: Style) -> String {
         many => style.bad(&format!("Refused: nothing will run, because of {} of {all} statements.", many.len())),
     };
     let _ = writeln!(page, "{line}");
-    let harms = harms(&files::fold_tenants(plan)).len();
+    let harms = harms(&files::fold_tenants(plan)).iter().filter(|it| !it.check.ends_with(redundant_index::ID)).count();
     if harms > 0 {
         let text = format!("It can harm the application: see {} below.", count(harms, "warning"));
         let _ = writeln!(page, "{}", style.warn(&text));
@@ -289,8 +297,7 @@ fn totals(plan: &Plan) -> String {
         None => "How long writes wait is unknown".to_owned(),
         Some(stall) if stall <= 0.0 => "Writes do not wait".to_owned(),
         Some(stall) if stall * worst > limit && !plan.statements.iter().any(is_slow_toi) => format!(
-            "Writes wait for {}, at worst {}. That is above max_stall, but even an instant statement in TOI, such as a \
-             swap, can take so long",
+            "Writes wait for {}, at worst {}. That exceeds max_stall, but no method swaps a table more quickly",
             seconds(stall),
             seconds(stall * worst)
         ),

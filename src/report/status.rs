@@ -414,6 +414,11 @@ fn revertible_swap(swap: &RevertibleSwap, obstacle: Option<&str>, style: Style) 
         return format!("{} {}", style.warn("!"), printable(&text));
     }
     let text = match obstacle {
+        _ if swap.is_swapped_back => {
+            let text =
+                format!("A revert has replaced {names}. The replaced table waits for `schema purge`, or the next run.");
+            return printable(&text).into_owned();
+        }
         _ if swap.is_gone => format!(
             "The old table of {names} is gone, as after a restore. `schema purge` or the next run removes what is left of it."
         ),

@@ -101,6 +101,9 @@ impl OpenRun {
                 "`schema resume --ignore-window` lets it go on now, `schema abort` ends it."
             }
             _ if waits.is_some() => "`schema resume` lets it go on, `schema abort` ends it.",
+            (Life::Alive, RunKind::Apply) => {
+                "Wait until it has ended; `schema status` shows where it is. To end it sooner, run `schema pause`, and then `schema abort`."
+            }
             (Life::Alive, _) => "Wait until it has ended; `schema status` shows where it is.",
             (_, RunKind::Upgrade) => {
                 "`schema upgrade resume` finishes it, `schema upgrade run --rollback` takes it back; `schema abort \

@@ -35,6 +35,10 @@ pub(crate) struct RunSummary {
     /// The passes that have copied a table, each with its whole time.
     pub(crate) copy_seconds: Vec<(usize, f64)>,
     pub(crate) stall_overrun: Option<String>,
+    pub(crate) toi_seconds: f64,
+    /// For how long fences have rejected writes.
+    pub(crate) fenced_seconds: f64,
+    pub(crate) drain_seconds: f64,
     /// Only a run of `migrate` has one.
     pub(crate) tally: Option<Tally>,
     pub(crate) apply_seconds: Option<f64>,
@@ -60,6 +64,9 @@ impl RunSummary {
             measured: or_default(&stored["measured"]),
             copy_seconds: or_default(&stored["copy_seconds"]),
             stall_overrun: or_default(&stored["stall_overrun"]),
+            toi_seconds: or_default(&stored["seconds"]["toi"]),
+            fenced_seconds: or_default(&stored["fenced_seconds"]),
+            drain_seconds: or_default(&stored["seconds"]["drain"]),
             tally: or_default(&stored["tally"]),
             apply_seconds: or_default(&stored["seconds"]["total"]),
             upgrade_seconds: or_default(&stored["wall_seconds"]),

@@ -55,7 +55,7 @@ impl Migration {
         }
         if steps.iter().any(|step| step.sql.contains("RENAME INDEX ")) {
             notes
-                .push("An index is renamed to its own name, so that a new foreign key does not replace it.".to_owned());
+                .push("RENAME INDEX with the same name twice is intended. It keeps an index that the server would drop for a new foreign key.".to_owned());
         }
         Ok(Self { steps, notes })
     }

@@ -25,6 +25,7 @@ mod tables;
 #[cfg(test)]
 mod tests;
 mod triggers;
+mod utf8mb4;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -35,6 +36,7 @@ pub(crate) use migration::{Migration, drops_everything};
 pub(crate) use printed::{OTHER_DATABASE_PREFIX, schema_of_snapshot};
 pub(crate) use related::with_related;
 pub(crate) use tables::ForeignKeys;
+pub(crate) use utf8mb4::{in_utf8mb4, with_utf8mb4};
 
 use crate::verify::{Object, ObjectKind};
 

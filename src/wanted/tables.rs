@@ -1,6 +1,6 @@
 //! The part of a migration that creates, renames, alters and drops tables.
 //!
-//! Each table gets one ALTER, parents first. A foreign key that would be in the way is dropped before all of them and added after
+//! Each table gets one ALTER, parents first. A foreign key that would be in the way is dropped before the tables that it joins and added after
 //! them, with nothing else in between. That is the form in which the planner lets a shadow table take the tables together.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -153,21 +153,29 @@ impl<'s> Tables<'s> {
             }
         }
         let apart = self.foreign_keys_to_drop_first(foreign_keys, &altered, &gone);
-        for (name, key) in &apart {
-            self.push(name, format!("ALTER TABLE {} DROP FOREIGN KEY {}", quote_name(name), quote_name(key)));
-        }
-        for name in self.names(|it| it.present.is_some() && it.wanted.is_some()) {
-            let Some(Entry { diff, .. }) = self.entries.get_mut(&name) else { continue };
-            diff.present_keys.retain(|key| !apart.contains(&(name.clone(), key.name.clone())));
-            let stays = diff.present_keys.clone();
-            let waits = |key: &mut ForeignKey| {
-                !stays.contains(key) && (taken.contains(&key.name) || unready.contains(&key.parent_table))
-            };
-            later.extend(diff.wanted_keys.extract_if(.., waits).map(|key| (name.clone(), key)));
-            for sql in diff.statements() {
-                self.push(&name, sql);
+        let (returning, going): (Vec<_>, Vec<_>) =
+            apart.iter().partition(|(name, key)| self.wanted_key(name, key).is_some());
+        self.drop_keys(&going);
+        for group in self.groups_joined_by(&returning) {
+            let own = Vec::from_iter(returning.iter().copied().filter(|(name, _)| group.contains(name)));
+            self.drop_keys(&own);
+            for name in group {
+                let Some(Entry { diff, .. }) = self.entries.get_mut(&name) else { continue };
+                diff.present_keys.retain(|key| !apart.contains(&(name.clone(), key.name.clone())));
+                let stays = diff.present_keys.clone();
+                let waits = |key: &mut ForeignKey| {
+                    !stays.contains(key) && (taken.contains(&key.name) || unready.contains(&key.parent_table))
+                };
+                later.extend(diff.wanted_keys.extract_if(.., waits).map(|key| (name.clone(), key)));
+                for sql in diff.statements() {
+                    self.push(&name, sql);
+                }
+                unready.remove(&name);
             }
-            unready.remove(&name);
+            let is_own = |(name, key): &mut (String, ForeignKey)| own.contains(&&(name.clone(), key.name.clone()));
+            let mut again = Vec::from_iter(later.extract_if(.., is_own));
+            self.add_keys(&mut again, &unready);
+            later.append(&mut again);
         }
         self.add_keys(&mut later, &unready);
         new.iter().for_each(|name| self.create(name, &mut unready, &mut later));
@@ -175,7 +183,34 @@ impl<'s> Tables<'s> {
         self.found.steps.extend(gone.iter().rev().map(|name| DiffStatement::drop(&table(name))));
     }
 
-    /// The table and the name of each foreign key that must go before any table is altered. `gone` are dropped, the last one first.
+    fn wanted_key(&self, table: &str, name: &str) -> Option<&ForeignKey> {
+        self.entries.get(table).filter(|it| it.wanted.is_some())?.diff.wanted_keys.iter().find(|key| key.name == name)
+    }
+
+    fn drop_keys(&mut self, keys: &[&(String, String)]) {
+        for (name, key) in keys {
+            self.push(name, format!("ALTER TABLE {} DROP FOREIGN KEY {}", quote_name(name), quote_name(key)));
+        }
+    }
+
+    /// The tables that stay, parents first. Those that one of these foreign keys joins form a group, and any other is alone.
+    fn groups_joined_by(&self, keys: &[&(String, String)]) -> Vec<Vec<String>> {
+        let names = self.names(|it| it.present.is_some() && it.wanted.is_some());
+        // A group has the place of its last table, so that it follows the parents of all.
+        let mut last = Vec::from_iter(0..names.len());
+        for (child, name) in keys {
+            let present = self.entries[child].diff.present_keys.iter().find(|key| key.name == *name);
+            let parents = present.into_iter().chain(self.wanted_key(child, name)).map(|key| &key.parent_table);
+            let places = parents.chain([child]).filter_map(|table| names.iter().position(|it| it == table));
+            let joined = BTreeSet::from_iter(places.map(|place| last[place]));
+            last.iter_mut().filter(|it| joined.contains(it)).for_each(|it| *it = joined.last().copied().unwrap_or(*it));
+        }
+        let mut groups = BTreeMap::<usize, Vec<String>>::new();
+        names.into_iter().zip(last).for_each(|(name, last)| groups.entry(last).or_default().push(name));
+        groups.into_values().collect()
+    }
+
+    /// The table and the name of each foreign key that must go before its tables are altered. `gone` are dropped, the last one first.
     fn foreign_keys_to_drop_first(
         &self,
         which: ForeignKeys,

@@ -17,6 +17,7 @@ pub fn tests() -> Vec<Test> {
         test!(Full, tiny_tables_of_a_long_plan),
         test!(Full, the_triggers_of_each_table_are_reloaded),
         test!(Quick, a_failure_ends_one),
+        test!(Full, ctrl_c_frees_the_rows_of_a_waiting_transaction),
         test!(Full, row_changes_run_once_whenever_the_run_is_killed),
         test!(Full, a_failed_row_change_is_not_sent_twice),
         test!(Full, rows_are_checked_within_one),
@@ -154,6 +155,28 @@ async fn a_failed_row_change_is_not_sent_twice() -> Result<(), Error> {
     // A second attempt would have drawn a later id.
     let first = "SELECT GROUP_CONCAT(id <= @@auto_increment_increment, ':', n) FROM batch.a";
     assert_eq!(sandbox.nodes()[0].value(first).await?.as_deref(), Some("1:1"));
+    Ok(())
+}
+
+async fn ctrl_c_frees_the_rows_of_a_waiting_transaction() -> Result<(), Error> {
+    let sandbox = shared().await;
+    let node = &sandbox.nodes()[0];
+    database(&sandbox, "batch").await;
+    node.execute("CREATE TABLE batch.a (id INT PRIMARY KEY, n INT); INSERT INTO batch.a VALUES (1, 0), (2, 0)").await?;
+    let mut client = node.connect().await?;
+    client.query_drop("BEGIN; UPDATE batch.a SET n = 9 WHERE id = 2").await.unwrap();
+    let sql = "BEGIN; INSERT INTO a VALUES (3, 0); COMMIT; INSERT INTO a VALUES (4, ROW_COUNT()); \
+               BEGIN; UPDATE a SET n = 1 WHERE id = 1; UPDATE a SET n = 1 WHERE id = 2; COMMIT";
+    let config = quick_config(&sandbox);
+    let run = Running::start(config.path(), &["apply", "--yes", "--database", "batch", "-e", sql]);
+    let waiting = "SELECT COUNT(*) FROM information_schema.processlist WHERE info = 'UPDATE a SET n = 1 WHERE id = 2'";
+    until("it waits for the client", async || node.value(waiting).await.unwrap().as_deref() == Some("1")).await;
+    run.signal(Signal::SIGINT);
+    assert_eq!(run.end(), 6);
+    node.execute("SET innodb_lock_wait_timeout = 5; UPDATE batch.a SET n = 5 WHERE id = 1").await?;
+    client.query_drop("COMMIT").await.unwrap();
+    assert_eq!(node.value("SELECT GROUP_CONCAT(n ORDER BY id) FROM batch.a").await?.as_deref(), Some("5,9,0,0"));
+    schema(&sandbox, &["abort", "--yes"]).expect_code(0);
     Ok(())
 }
 

@@ -55,7 +55,7 @@ pub fn with_handlers_of_format_7(sql: &str) -> String {
 
 /// A run that waits before its swap, or before it destroys data.
 pub fn held(config: &Path, database: &str, options: &[&str], sql: &str) -> Running {
-    let holds = ["--hold-before", "swap", "--hold-before", "data-loss"];
+    let holds = ["--hold-before", if sql.contains("DROP ") { "data-loss" } else { "swap" }];
     let mut run =
         Running::start(config, &[&["apply", "--yes", "--database", database, "-e", sql], &holds[..], options].concat());
     assert!(run.until("paused", 1));

@@ -338,7 +338,8 @@ impl<'a> Round<'a> {
         self.may_wait = waits < 5;
         match [Then::Resumed, Then::Killed, Then::Aborted].get(waits as usize) {
             Some(then) => faults.push_front((Duration::from_millis(300 + dice.below(2000)), Fault::Paused(*then))),
-            None if waits == 3 => arguments.extend(["--hold-before", "node,swap"]),
+            None if waits == 3 && migration.method == "rsu" => arguments.extend(["--hold-before", "node"]),
+            None if waits == 3 && migration.method == "shadow-table" => arguments.extend(["--hold-before", "swap"]),
             None if waits == 4 => arguments.extend(["--window", &window]),
             None => {}
         }

@@ -97,6 +97,7 @@ mod running;
 mod sandbox;
 mod screens;
 mod script;
+mod second_week;
 mod secrets;
 #[path = "../servers.rs"]
 mod servers;
@@ -181,6 +182,7 @@ fn areas() -> Vec<Test> {
         report::tests(),
         growth::tests(),
         restores::tests(),
+        second_week::tests(),
         shipped_scripts::tests(),
         beside::tests(),
         odd_tables::tests(),

@@ -1,4 +1,4 @@
-//! From 11.2 on, DDL must not have a cached procedure parsed again (docs/troubleshooting/hangs.md).
+//! From 11.2 on, DDL must not have a cached procedure parsed again (docs/reference/hangs-details.md).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -7,7 +7,7 @@ use crate::support::{POLICY, Test, all_caught_up, database, schema, schema_with,
 use crate::terminal::Terminal;
 
 pub fn tests() -> Vec<Test> {
-    vec![test!(Full, a_first_change), test!(Full, the_sql_with_two_accounts)]
+    vec![test!(Full, a_first_change), test!(Full, the_sql_with_two_accounts), test!(Full, the_lines_of_a_tool_stay)]
 }
 
 const TABLES: &str = "CREATE TABLE orders (id INT AUTO_INCREMENT PRIMARY KEY, note TEXT);
@@ -22,6 +22,19 @@ fn assert_in_order(screen: &str, parts: &[&str]) {
     parts.iter().fold(text.as_str(), |rest, part| {
         rest.split_once(part).unwrap_or_else(|| panic!("`{part}` is not at its place in\n{screen}")).1
     });
+}
+
+async fn the_lines_of_a_tool_stay() -> Result<(), Error> {
+    let sandbox = shared().await;
+    database(&sandbox, "screens").await;
+    let client = format!("/usr/bin/mariadb --defaults-file={} -P$MYSQL_TCP_PORT screens", sandbox.app_cnf().display());
+    // The panel is drawn five times a second.
+    let tool = format!(
+        "for n in 1 2; do {client} -e \"CREATE TABLE t$n (id INT PRIMARY KEY)\"; echo tool says $n; /bin/sleep 0.5; done"
+    );
+    let screen = Terminal::start(sandbox.dir(), &["migrate", "--yes", "--", "/bin/sh", "-c", &tool]).end(0);
+    assert_in_order(&screen, &["CREATE TABLE t1", "tool says 1", "CREATE TABLE t2", "tool says 2", "Done"]);
+    Ok(())
 }
 
 async fn a_first_change() -> Result<(), Error> {

@@ -1,4 +1,4 @@
-//! DDL on a table with triggers leaves no cached instance of it on which writes fail (docs/troubleshooting/hangs.md).
+//! DDL on a table with triggers leaves no cached instance of it on which writes fail (docs/reference/hangs-details.md).
 
 use galera_schema::sandbox::{Node, Sandbox};
 use mysql_async::Conn;

@@ -2,23 +2,20 @@
 
 use std::collections::HashMap;
 
-use serde::Deserialize;
 use serde_json::json;
 
 use crate::cli::Global;
+use crate::cli::past_runs::{chunks_of, past_run, tool_statements};
 use crate::cli::terminal::{output, screen};
 use crate::cluster::Connector;
 use crate::cluster::journal::{ENCLOSING_RUN_FIELD, Journal, RunRow};
 use crate::config::ConnectionArgs;
-use crate::engine::migrate::{Journalled, statements_of};
 use crate::engine::open_run;
 use crate::engine::runtime::finished_run::without_values;
 use crate::engine::runtime::past_runs::results;
 use crate::failure::{ExitCode, Failure};
-use crate::plan::{Pass, Plan};
 use crate::report;
-use crate::report::run::{NodeSeconds, PastRun, PastStatement, ToolStatement};
-use crate::run::{RunKind, RunState, RunSummary, StatementResult, StatementState};
+use crate::run::{RunKind, RunState};
 use crate::sql::Values;
 
 /// Past runs, from the cluster's own journal, newest first.
@@ -82,7 +79,7 @@ async fn history(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     let (mut shown, mut scripts) = (Vec::new(), Vec::new());
     for run in &runs {
         if args.format == Format::Sql {
-            let chunks = super::report::chunks_of(&mut journal, &run.id, &Values::of(&run.plan)).await?;
+            let chunks = chunks_of(&mut journal, &run.id, &Values::of(&run.plan)).await?;
             scripts.push(report::script::sent_script(&run.id, &chunks));
             continue;
         }
@@ -108,24 +105,6 @@ async fn history(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     Ok(ExitCode::Done)
 }
 
-/// The statements of a `migrate` command, each with its run.
-async fn tool_statements(journal: &mut Journal, command: &str) -> Result<Vec<ToolStatement>, Failure> {
-    let mut all = Vec::new();
-    for statement in statements_of(journal, command).await? {
-        let (plan, run) = match statement {
-            Journalled::Sent(plan) => (*plan, None),
-            Journalled::Run(run) => {
-                let (run, _) = without_values(*run);
-                let Ok(plan) = Plan::deserialize(&run.plan) else { continue };
-                (plan, Some(past_run(&run, &results(journal, &run).await?, None)))
-            }
-        };
-        let sql = plan.sent.as_ref().filter(|_| !plan.rolls_back).or(plan.statements.last().map(|it| &it.source.sql));
-        all.push(ToolStatement { sql: sql.cloned().unwrap_or_default(), method: plan.main_method(), run });
-    }
-    Ok(all)
-}
-
 /// By the id of a run, the revert that has taken it back and was not reverted itself. `runs` has the newest first.
 fn reverts_by_run_id(runs: &[RunRow]) -> HashMap<String, String> {
     let mut reverts = HashMap::new();
@@ -137,43 +116,4 @@ fn reverts_by_run_id(runs: &[RunRow]) -> HashMap<String, String> {
         }
     }
     reverts
-}
-
-/// Joins a run's plan with what has become of each statement.
-fn past_run(run: &RunRow, results: &[StatementResult], reverted_by: Option<String>) -> PastRun {
-    let states: HashMap<usize, StatementState> = results.iter().map(|it| (it.index, it.state)).collect();
-    let planned = Vec::<PastStatement>::deserialize(&run.plan["statements"]).ok();
-    let predicted_seconds = planned.as_ref().and_then(|all| all.iter().map(|it| it.estimate.total_seconds).sum());
-    let mut statements = planned.unwrap_or_default();
-    let RunSummary { measured, copy_seconds, .. } = RunSummary::read(&run.summary);
-    let passes = Vec::<Pass>::deserialize(&run.plan["passes"]).unwrap_or_default();
-    for statement in &mut statements {
-        statement.state = states.get(&statement.index).copied();
-        let of_it = measured.iter().filter(|one| one.statement == statement.index);
-        statement.measured = of_it.map(|one| NodeSeconds { node: one.node.clone(), seconds: one.seconds }).collect();
-        let pass = passes.iter().position(|pass| pass.statements.contains(&statement.index));
-        statement.copy_seconds = copy_seconds.iter().find(|(copy, _)| Some(*copy) == pass).map(|(_, seconds)| *seconds);
-    }
-    let mut outcome = run.summary.clone();
-    if let Some(fields) = outcome.as_object_mut() {
-        // Releases before 0.3.0 have noted digests of rows there.
-        fields.remove("footprint");
-    }
-    PastRun {
-        run: run.id.clone(),
-        kind: run.kind,
-        state: run.state,
-        open: run.is_open(),
-        partly_applied: run.state != RunState::Done && results.iter().any(|result| result.state.has_left_change()),
-        reverts: run.plan["reverts"].as_str().map(str::to_owned),
-        reverted_by,
-        within: run.plan[ENCLOSING_RUN_FIELD].as_str().map(str::to_owned),
-        title: crate::engine::title_of(run),
-        holder: run.holder.clone(),
-        started: run.started.clone(),
-        ended: run.ended.clone(),
-        statements,
-        predicted_seconds,
-        outcome,
-    }
 }

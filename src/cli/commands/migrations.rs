@@ -54,6 +54,8 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
         let settings = global.settings(&args.connection)?;
         let connector = global.connect(&settings).await?;
         let databases = args.databases.names(&connector, &choose_node(&connector, None).await?, &settings).await?;
+        // Its files are recorded only when it ends.
+        output::note_open_run(&crate::engine::open_run(&connector, &settings).await);
         listing(&connector, &settings, &databases, &texts).await
     })?;
     match args.format {

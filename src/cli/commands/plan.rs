@@ -44,7 +44,7 @@ pub(crate) struct Args {
     #[command(flatten)]
     request: RequestArgs,
     /// Plan for a server of this version, without any cluster: 11.8, 10.11.19, or what SELECT VERSION() prints.
-    #[arg(long, value_name = "V", conflicts_with_all = ["databases", "once", "baseline", "take_over", "to"])]
+    #[arg(long, value_name = "V", conflicts_with_all = ["databases", "once", "baseline", "take_over", "to", "to_utf8mb4"])]
     server_version: Option<ServerVersion>,
     /// CREATE TABLE statements of the tables concerned, as `mariadb-dump --no-data` prints them.
     #[arg(long, value_name = "DUMP", requires = "server_version")]
@@ -93,6 +93,7 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
             (planned.plan, planned.findings, run, graph)
         }
     };
+    args.request.write_script_if_wanted(&plan)?;
     let to_save = args.out.as_ref().map(|path| (plan.clone(), path));
     let lines = if args.format == Format::Sql { script(&plan, graph) } else { Vec::new() };
     let shown = plan.into_shown();
@@ -117,6 +118,9 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
         }
     }
     let refused = shown.refused().next().is_some();
+    if let Some(next) = crate::cli::refusal::next_for_script(&shown).filter(|_| args.format == Format::Human) {
+        output::note(&format!("Next: {next}"));
+    }
     match planner::failure(&findings) {
         // What the plan says is the answer; that the cluster is not ready for it either is printed with it.
         Some(failure) if !refused || failure.code == ExitCode::Unobservable => {

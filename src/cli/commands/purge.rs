@@ -140,7 +140,7 @@ async fn purge_old_tables(
     let page = format!("The old tables of {names} are dropped. `schema revert` then has to copy the rows back.");
     args.consent.ask_non_destructive(&page, &connector.cluster_name().await, "Drop them")?;
     keep_old::purge(swaps, connector, settings, output::note).await?;
-    if swaps.iter().all(|swap| swap.is_gone) {
+    if swaps.iter().all(|swap| swap.is_gone && !swap.is_swapped_back) {
         return Ok(format!("The old tables of {names} were gone already. What was left of them is removed."));
     }
     Ok(format!("The old tables of {names} are dropped."))

@@ -4,6 +4,7 @@ use std::io::{IsTerminal, Write};
 use std::path::PathBuf;
 
 use crate::cli::Global;
+use crate::cli::past_runs::{chunks_of, tool_statements};
 use crate::cli::terminal::output;
 use crate::cluster::Connector;
 use crate::cluster::journal::{Journal, RunRow};
@@ -12,6 +13,7 @@ use crate::engine;
 use crate::engine::runtime::finished_run::without_values;
 use crate::failure::{ExitCode, Failure};
 use crate::report::page::{Story, notes_of_steps, page};
+use crate::report::run::ToolStatement;
 use crate::report::track::Chunk;
 use crate::run::{RunKind, RunState};
 use crate::sql::Values;
@@ -58,15 +60,6 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     })
 }
 
-/// The record of a run, without its `values`.
-pub(super) async fn chunks_of(journal: &mut Journal, run: &str, values: &Values) -> Result<Vec<Chunk>, Failure> {
-    let shown = |(_, mut part): (u64, serde_json::Value)| {
-        values.mask(&mut part);
-        serde_json::from_value(part).ok()
-    };
-    Ok(journal.track(run, 0).await?.into_iter().filter_map(shown).collect())
-}
-
 /// What the journal knows of a run; of the newest one when none is named.
 pub(crate) async fn story(connector: &Connector, settings: &Settings, run: Option<&str>) -> Result<Story, Failure> {
     let mut journal = Journal::new(connector.clone(), &settings.journal.database);
@@ -77,13 +70,22 @@ pub(crate) async fn story(connector: &Connector, settings: &Settings, run: Optio
         journal.run(&id).await?
     } else {
         let changes = |run: &RunRow| !matches!(run.kind, RunKind::Lock | RunKind::Calibrate | RunKind::Record);
-        journal.history(100).await?.into_iter().find(changes)
+        journal.history_of_commands(100).await?.into_iter().find(changes)
     };
     let Some(row) = found else {
         return Err(Failure::usage("There is no run in the journal yet.").next("schema history"));
     };
     let (row, values) = without_values(row);
-    let chunks = chunks_of(&mut journal, &row.id, &values).await?;
+    let mut chunks = chunks_of(&mut journal, &row.id, &values).await?;
+    let mut deployed = Vec::new();
+    if row.kind == RunKind::Migrate {
+        deployed.extend(tool_statements(&mut journal, &row.id).await?.iter().map(ToolStatement::for_page));
+        for inner in journal.inner_runs(&row.id).await? {
+            let parts = chunks_of(&mut journal, &inner.id, &Values::of(&inner.plan)).await?;
+            // Each statement has passed the same checks.
+            chunks.extend(parts.into_iter().map(|part| Chunk { checks: Vec::new(), ..part }));
+        }
+    }
     let notes = if chunks.iter().all(|chunk| chunk.notes.is_empty()) {
         notes_of_steps(&journal.steps(&row.id).await?, &row.node_names())
     } else {
@@ -114,6 +116,7 @@ pub(crate) async fn story(connector: &Connector, settings: &Settings, run: Optio
         plan,
         summary,
         results,
+        deployed,
         chunks,
         notes,
         now: engine::now(),

@@ -36,6 +36,9 @@ pub(crate) struct Args {
     /// The run, as `schema history` lists it. [default: the last one that has changed something]
     #[arg(value_name = "RUN")]
     id: Option<String>,
+    /// Take back only this tenant of the run.
+    #[arg(long, short = 'D', value_name = "NAME")]
+    database: Option<String>,
     /// How statements reach the nodes.
     #[arg(long, value_enum, default_value_t, value_name = "METHOD")]
     method: MethodArg,
@@ -74,7 +77,7 @@ async fn revert(args: &Args, global: &Global, view: &mut RunView) -> Result<Opti
         Some(typed) => Some(crate::cli::run_id::whole_id(&mut journal, typed).await?),
         None => None,
     };
-    let past = revertible(&mut journal, wanted.as_deref()).await;
+    let past = revertible(&mut journal, wanted.as_deref(), args.database.as_deref()).await;
     journal.close().await;
     let Some(planned) = plan(&past?, args, &connector, &mut settings).await? else { return Ok(None) };
     if passes {

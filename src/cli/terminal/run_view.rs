@@ -5,7 +5,7 @@ use std::io::{ErrorKind, Write};
 use std::time::Instant;
 
 use super::hang_view::HangView;
-use super::live_view::{self, Live};
+use super::live_view::{self, Live, Paused};
 use super::next_step::with_pasteable_commands;
 use super::{detach, output};
 use crate::cli::Global;
@@ -53,6 +53,8 @@ pub(crate) struct RunView {
     /// The start of `migrate`, whose runs share one clock.
     deploy_began: Option<Instant>,
     style: Style,
+    /// Under `migrate` the picture is there only while the tool waits for a run, or it would erase what the tool prints.
+    hidden: Option<Paused>,
     live: Option<Live>,
     /// The lines that stay on the terminal when the picture goes.
     kept: Vec<String>,
@@ -99,6 +101,7 @@ impl RunView {
             brief: Brief::default(),
             deploy_began: None,
             style,
+            hidden: None,
             live,
             kept,
             waited,
@@ -118,6 +121,12 @@ impl RunView {
     pub(crate) fn of_deploy(global: &Global) -> Self {
         let view = Self::new(RunFormat::Human, global);
         Self { brief: Brief::below_statement_lines(), deploy_began: Some(Instant::now()), ..view }
+    }
+
+    pub(crate) fn leave_terminal_to_tool(&mut self) {
+        if self.live.is_some() && self.deploy_began.is_some() {
+            self.hidden.get_or_insert_with(live_view::pause);
+        }
     }
 
     /// A watch that reports in the format of this view.
@@ -202,6 +211,7 @@ impl RunView {
 
     /// The picture goes; what matters of it stays.
     pub(crate) fn clear(&mut self) {
+        self.hidden = None;
         self.live = None;
         self.print_kept();
     }
@@ -331,6 +341,7 @@ impl EventSink for RunView {
                 if let Some(more) = *aborted {
                     self.aborted.get_or_insert(Aborts { transactions: 0, ..more }).transactions += more.transactions;
                 }
+                self.leave_terminal_to_tool();
                 self.seconds = Some(seconds.clone());
                 self.rows_compared.clone_from(rows_compared);
             }
@@ -346,6 +357,7 @@ impl EventSink for RunView {
             },
         }
         if let Event::RunStarted { .. } = event.event {
+            self.hidden = None;
             self.detach(&event.run);
         }
     }

@@ -32,6 +32,8 @@ pub(crate) struct Past {
     plan: Plan,
     /// The numbers of the statements that are still applied, each with whether it is applied in full.
     stays: Vec<(usize, bool)>,
+    /// The tenants that are not to be reverted, or have been.
+    spared: BTreeSet<String>,
 }
 
 impl Past {
@@ -44,7 +46,7 @@ impl Past {
         };
         let results = results(journal, &row).await?.into_iter().filter(|result| result.state.has_left_change());
         let stays: Vec<_> = results.map(|result| (result.index, result.state == StatementState::Applied)).collect();
-        Ok((!stays.is_empty()).then_some(Self { row, plan, stays }))
+        Ok((!stays.is_empty()).then_some(Self { row, plan, stays, spared: BTreeSet::new() }))
     }
 
     fn statements(&self) -> Vec<&PlannedStatement> {
@@ -53,6 +55,37 @@ impl Past {
 
     fn objects(&self) -> BTreeSet<&TableName> {
         objects_of(self.statements())
+    }
+
+    fn tenants(&self) -> BTreeSet<String> {
+        self.statements().into_iter().filter_map(|it| it.source.tenant.clone()).collect()
+    }
+
+    fn databases(&self) -> BTreeSet<String> {
+        self.objects().into_iter().map(|it| it.database.clone()).chain(self.tenants()).collect()
+    }
+
+    /// Leaves the statements of these tenants out.
+    fn spare(&mut self, tenants: BTreeSet<String>) {
+        let tenant_of = |index: usize| self.plan.statement(index)?.source.tenant.as_ref();
+        self.stays.retain(|(index, _)| tenant_of(*index).is_none_or(|it| !tenants.contains(it)));
+        self.spared.extend(tenants);
+    }
+
+    /// Leaves out what a finished `revert` of this run has taken back: some of its tenants, or else all of it.
+    fn subtract(&mut self, revert: &Past) {
+        if self.tenants().is_empty() { self.stays.clear() } else { self.spare(revert.databases()) }
+    }
+
+    /// Keeps only the statements of one tenant.
+    fn narrow_to(&mut self, database: &str) -> Result<(), Failure> {
+        let mut others = self.tenants();
+        if !others.remove(database) && self.databases() != BTreeSet::from([database.to_owned()]) {
+            let text = format!("`{database}` is no tenant of run {}. Nothing was changed.", self.row.id);
+            return Err(Failure::usage(text).next(format!("schema history {}", self.row.id)));
+        }
+        self.spare(others);
+        Ok(())
     }
 
     /// The objects that the run may have redefined. Changed rows hinder a revert only if [`Self::fills_what_reverting_drops`].
@@ -93,11 +126,15 @@ fn objects_of<'p>(statements: impl IntoIterator<Item = &'p PlannedStatement>) ->
     statements.into_iter().flat_map(|it| it.effect.names.iter().chain(&it.effect.tables)).collect()
 }
 
-/// The run `wanted`, or else the last one that has changed something. No run that has ended before it is read.
+/// The run `wanted`, or else the last one that has changed something. With a `database`, only that tenant counts. No run that has ended before it is read.
 ///
 /// # Errors
 /// There is no such run (exit 2), or it must not be reverted (exit 3).
-pub(crate) async fn revertible(journal: &mut Journal, wanted: Option<&str>) -> Result<Past, Failure> {
+pub(crate) async fn revertible(
+    journal: &mut Journal,
+    wanted: Option<&str>,
+    database: Option<&str>,
+) -> Result<Past, Failure> {
     const IDS_AT_ONCE: usize = 1000;
     let mut later: Vec<Past> = Vec::new();
     'search: for first in (0..).step_by(IDS_AT_ONCE) {
@@ -105,7 +142,12 @@ pub(crate) async fn revertible(journal: &mut Journal, wanted: Option<&str>) -> R
         for id in &ids {
             let Some(row) = journal.run(id).await? else { continue };
             match Past::of(journal, row).await? {
-                Some(past) if wanted.is_none_or(|wanted| wanted == id) => {
+                Some(mut past)
+                    if wanted
+                        .map_or_else(|| database.is_none_or(|it| past.databases().contains(it)), |it| it == id) =>
+                {
+                    database.map_or(Ok(()), |database| past.narrow_to(database))?;
+                    cancel_reverts(&mut past, &mut later)?;
                     refuse(&past, &later, wanted.is_some())?;
                     return Ok(past);
                 }
@@ -177,7 +219,8 @@ impl Past {
     fn records(&self, revert: &Revert) -> Vec<PlannedFile> {
         let begun: BTreeSet<&String> = self.statements().into_iter().map(|statement| &statement.source.file).collect();
         let has_run = |path: &String| self.row.state == RunState::Done || begun.contains(path);
-        revert.records(self.plan.files.all.iter().filter(|file| file.file.as_ref().is_some_and(has_run)))
+        let files = self.plan.files.all.iter().filter(|file| !self.spared.contains(&file.database));
+        revert.records(files.filter(|file| file.file.as_ref().is_some_and(has_run)))
     }
 }
 
@@ -197,34 +240,37 @@ fn refuse(past: &Past, later: &[Past], is_named: bool) -> Result<(), Failure> {
         return Err(refused(format!("Statement {index} of run {id} is only partly applied."))
             .next(format!("schema history {id}")));
     }
-    // A run and its complete revert cancel out.
-    let (mut cancelled, objects) = (BTreeSet::new(), past.objects());
+    let objects = past.objects();
     for other in later {
-        if cancelled.contains(&other.row.id) {
-            continue;
+        if let Some(table) = other.fills_what_reverting_drops(past) {
+            let text = format!(
+                "Run {} has written values to {table} that this revert would drop, and its files would still count as applied.",
+                other.row.id
+            );
+            return Err(refused(text).hint("Take both back with a new migration, or with their down migrations."));
         }
-        match other.plan.reverts.as_ref().filter(|_| other.row.state == RunState::Done) {
-            Some(reverted) if reverted == id => {
-                return Err(refused(format!("Run {} has reverted run {id} already.", other.row.id)));
-            }
-            Some(reverted) if later.iter().any(|it| it.row.id == *reverted) => drop(cancelled.insert(reverted)),
-            _ => {
-                if let Some(table) = other.fills_what_reverting_drops(past) {
-                    let text = format!(
-                        "Run {} has written values to {table} that this revert would drop, and its files would still count as applied.",
-                        other.row.id
-                    );
-                    return Err(
-                        refused(text).hint("Take both back with a new migration, or with their down migrations.")
-                    );
-                }
-                if let Some(shared) = other.redefined().intersection(&objects).next() {
-                    let text =
-                        format!("Run {} has changed {shared} since run {id}. Revert that one first.", other.row.id);
-                    return Err(refused(text).next(format!("schema revert {}", other.row.id)));
-                }
-            }
+        if let Some(shared) = other.redefined().intersection(&objects).next() {
+            let text = format!("Run {} has changed {shared} since run {id}. Revert that one first.", other.row.id);
+            return Err(refused(text).next(format!("schema revert {}", other.row.id)));
         }
+    }
+    Ok(())
+}
+
+/// A run and its finished revert cancel out. `later` are the runs since `past`, newest first.
+fn cancel_reverts(past: &mut Past, mut later: &mut [Past]) -> Result<(), Failure> {
+    while let Some((revert, earlier)) = later.split_first_mut() {
+        let is_in_force = revert.row.state == RunState::Done && !revert.stays.is_empty();
+        let is_reverted = |it: &&mut Past| is_in_force && revert.plan.reverts.as_ref() == Some(&it.row.id);
+        if let Some(reverted) = earlier.iter_mut().chain([&mut *past]).find(is_reverted) {
+            reverted.subtract(revert);
+            revert.stays.clear();
+        }
+        if past.stays.is_empty() {
+            let text = format!("Run {} has reverted run {} already. Nothing was changed.", revert.row.id, past.row.id);
+            return Err(Failure::refused(text));
+        }
+        later = earlier;
     }
     Ok(())
 }

@@ -596,6 +596,7 @@ impl<'a> Migration<'a> {
         // A failure is kept in `unverified`.
         let _ = self.verify_shortcuts().await;
         let refusal = self.refusal.take().filter(|_| exit_code != 0);
+        let needs_consent = refusal.as_ref().is_some_and(|it| it.kind == RefusalKind::NeedsConsent);
         let mut refused = endpoint.refused();
         refused.retain(|one| self.command.as_ref().is_some_and(|command| one.at >= command.began));
         // The refusal that has ended the tool is reported by itself.
@@ -654,8 +655,11 @@ impl<'a> Migration<'a> {
             let mut written = endpoint.run_once().confirmed();
             written.append(&mut self.written);
             let plans = Vec::from_iter(self.earlier.iter().chain(&command.plans));
-            let is_fill =
-                |it: &Target| plans.last().is_some_and(|plan| self.sources.is_of_new_columns(it, plan.dialect()));
+            // After a repair of its source, a fill must run again, as under the plain client.
+            let may_be_repaired = endpoint.seen().met_bad_rows && !needs_consent;
+            let is_fill = |it: &Target| {
+                !may_be_repaired && plans.last().is_some_and(|plan| self.sources.is_of_new_columns(it, plan.dialect()))
+            };
             summary.rows_left = Box::pin(rows_left::take(self.connector, endpoint, &written, &plans, is_fill)).await;
         }
         if summary.goes_on {

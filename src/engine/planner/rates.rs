@@ -27,7 +27,16 @@ pub(super) async fn learn(connector: &Connector, settings: &Settings) -> Rates {
     // The journal shows the newest first; the newest sample is to come last.
     let samples: Vec<Sample> =
         runs.iter().rev().filter(|run| run.kind == RunKind::Apply).flat_map(|run| of_apply(run, &rates)).collect();
-    rates.corrected(&samples)
+    let mut drains = Vec::from_iter(runs.iter().filter_map(seconds_per_drain).take(5));
+    drains.sort_by(f64::total_cmp);
+    Rates { drain: drains.get(drains.len() / 2).copied().filter(|it| *it > 1.0), ..rates.corrected(&samples) }
+}
+
+/// How long a finished roll has waited for each drain.
+fn seconds_per_drain(run: &RunRow) -> Option<f64> {
+    let rolls = run.plan["passes"].as_array()?.iter().filter(|pass| pass["method"] == Method::Rsu.name()).count();
+    let turns = rolls * run.plan["nodes"].as_array()?.len();
+    (turns > 0 && run.state == RunState::Done).then(|| RunSummary::read(&run.summary).drain_seconds / turns as f64)
 }
 
 /// What the run will wait for. For a plan with chunks, this is the median of what three nodes measure.

@@ -285,8 +285,13 @@ pub(crate) async fn findings(
 ) -> Result<Vec<Finding>, Failure> {
     let mut found = calendar(pacing)?.map_or_else(Vec::new, |calendar| forecast(&calendar, steps, Timestamp::now()));
     for hold in pacing.hold_before.iter().filter(|hold| !steps.iter().any(|step| step.holds.contains(hold))) {
-        let saw = format!("`--hold-before {}` has no effect: the plan has no such step.", hold.name());
-        found.push(Finding::note("hold", ReasonCode::Pacing, saw, ""));
+        let saw = format!("The run would not wait at `--hold-before {}`: the plan has no such step.", hold.name());
+        found.push(Finding::new(
+            "hold",
+            Verdict::Failed,
+            saw,
+            "Leave that option out, or name a step that the plan has.",
+        ));
     }
     let Some(limit) = pacing.lag_limit(&Requests::default()) else { return Ok(found) };
     let asked = async {

@@ -457,7 +457,7 @@ mod tests {
         let recorder = Recorder::default();
         let sql = "DROP TABLE `app`.`galera_schema_old_1_0`";
         recorder.event(&stamped("r", 0.0, Event::ToiSent { node: "n1".into(), statement: 1, sql: sql.into() }));
-        assert_eq!(recorder.progress().notes[0].text, "all   a step of statement 1, sent to n1");
+        assert_eq!(recorder.progress().notes[0].text, "all   a helper statement for statement 1, sent to n1");
         assert!(recorder.inner().notes[0].text.contains("galera_schema_old_1_0"));
     }
 

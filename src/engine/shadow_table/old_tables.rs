@@ -31,12 +31,13 @@ pub(crate) async fn read(session: &mut Session, journal: &str) -> Result<Vec<Rev
         let damaged = |error| ClusterError::Unsupported(format!("A row in {journal}.kept_swap is damaged: {error}"));
         let stored = serde_json::from_str::<serde_json::Value>(&row.get::<String>(0)?);
         let swap = stored.and_then(|stored| RevertibleSwap::deserialize(&stored)).map_err(damaged)?;
-        let mut is_gone = false;
+        let (mut is_gone, mut is_swapped_back) = (false, false);
         for old in &swap.tables {
             is_gone |= !exists(session, &old.back.shadow()).await?;
+            is_swapped_back |= is_gone && exists(session, &old.back.awaiting_purge()).await?;
         }
         let has_expired = is_gone || row.get(2)?;
-        swaps.push(RevertibleSwap { until: row.get(1)?, has_expired, is_gone, ..swap });
+        swaps.push(RevertibleSwap { until: row.get(1)?, has_expired, is_gone, is_swapped_back, ..swap });
     }
     Ok(swaps)
 }

@@ -54,7 +54,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
     }
 }
 
-/// DDL that the server does not order against the writes to connected tables (docs/troubleshooting/hangs.md).
+/// DDL that the server does not order against the writes to connected tables (docs/reference/hangs-details.md).
 fn report_hangs(file: &ParsedFile<'_>, sink: &mut Sink) {
     for unit in file.units.iter().filter(|unit| !unit.of_new_table && unit.refusals.is_empty()) {
         let Some(hazard) = &unit.hazard else { continue };
@@ -70,7 +70,7 @@ fn report_hangs(file: &ParsedFile<'_>, sink: &mut Sink) {
     }
 }
 
-/// A copy of a partitioned table under LOCK=NONE keeps writes that were rolled back (docs/troubleshooting/hangs.md).
+/// A copy of a partitioned table under LOCK=NONE keeps writes that were rolled back (docs/reference/hangs-details.md).
 fn report_online_copies(file: &ParsedFile<'_>, sink: &mut Sink) {
     if file.context.version.is_none_or(|version| !Quirk::CopiesOnline.is_in(version)) {
         return;

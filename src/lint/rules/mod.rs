@@ -34,6 +34,7 @@ mod not_read;
 mod not_understood;
 mod null_to_not_null;
 mod read_lock;
+pub(crate) mod redundant_index;
 mod rename_column;
 mod rename_table;
 mod replication_switch;
@@ -114,6 +115,7 @@ pub static RULES: &[&Rule] = &[
     &known_server_bug::RULE,
     &mixed_dml_ddl::RULE,
     &not_idempotent::RULE,
+    &redundant_index::RULE,
     &not_understood::RULE,
     &reserved_word::RULE,
     &server_refuses::RULE,

@@ -9,6 +9,7 @@ use super::layout::{Layout, Turn};
 use super::lines::Line;
 use super::{Evidence, marks};
 use crate::migration::{Cause, Direction, Obstacle};
+use crate::sql::{Dialect, Lexer, ServerVersion, TokenKind};
 
 const USE_UPDATE_SQL_ADVICE: &str = "Let Liquibase print the SQL (`liquibase update-sql`), and apply that.";
 const NO_ROLLBACK: &str =
@@ -155,13 +156,14 @@ impl Changeset {
 
     /// `text` ends with the changeset.
     fn add_to_layout(mut self, text: &str, layout: &mut Layout, of_all: Option<&Obstacle>) {
-        let body = text[self.line.end..].lines().map(str::trim).filter(|it| !it.is_empty() && !it.starts_with("--"));
-        let mut body = body.peekable();
-        if body.peek().is_none() && !self.head.is_skipped {
+        let body =
+            Vec::from_iter(text[self.line.end..].lines().filter(|it| !it.trim_start().starts_with("--"))).join("\n");
+        if body.trim().is_empty() && !self.head.is_skipped {
             // A condition can halt the changesets that follow.
             layout.faults.extend(self.doubt.clone().filter(|doubt| doubt.cause == Cause::Condition));
         }
-        if !self.keeps_comments && body.any(|line| line.contains("/*!") || line.contains("/*M!")) {
+        let mut words = Lexer::new(&body, Dialect::new(ServerVersion::new(99, 99, 99)));
+        if !self.keeps_comments && body.contains("/*") && words.any(|it| it.kind == TokenKind::CommentMark) {
             self.doubt.get_or_insert(Obstacle::new(self.line.clone(), Cause::Condition, STRIPPED_COMMENT));
         }
         let direction = if self.head.is_skipped { Direction::Elsewhere } else { Direction::Up };

@@ -69,7 +69,7 @@ fn warn_of_purge(input: &CheckInput<'_>, reference: &NodeFacts, notes: &mut Note
 }
 
 /// DDL on a shadow table has its mirror parsed again. An abort at that moment leaves the session without a statement,
-/// and the audit plugin crashes when it asks for its kind (docs/troubleshooting/hangs.md).
+/// and the audit plugin crashes when it asks for its kind (docs/reference/hangs-details.md).
 fn ask_about_audit(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
     let can_crash = |facts: &NodeFacts| Quirk::ReparsesTriggers.is_in(facts.version) && audits_queries(facts);
     let nodes = Vec::from_iter(input.seen().filter(|(_, facts)| can_crash(facts)).map(|(name, _)| name)).join(", ");

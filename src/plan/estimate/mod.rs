@@ -29,8 +29,6 @@ pub(crate) mod stall_model;
 pub(crate) mod work;
 pub(crate) mod write_set;
 
-use std::time::Duration;
-
 use super::Policy;
 use super::facts::TableFacts;
 use rates::{Costs, Rates, as_f64};
@@ -212,9 +210,9 @@ impl Job {
 
 /// Seconds of a roll: for every node the DDL, the catch-up after it, and the settling before the next node.
 pub(crate) fn roll_seconds(ddl_seconds: f64, nodes: usize, rates: &Rates, policy: &Policy) -> f64 {
-    // A drain ends when the application's pools renew; a second is what ProxySQL and HAProxy needed with pools that
-    // do. The policy's time-out bounds it.
-    let drain = policy.drain_timeout.min(Duration::from_secs(1)).as_secs_f64();
+    // A drain ends when the application's pools renew, which only an earlier roll shows. A second is what ProxySQL and HAProxy need
+    // without any client.
+    let drain = rates.drain.unwrap_or(0.0).max(1.0).min(policy.drain_timeout.as_secs_f64());
     let catch_up = ddl_seconds / (rates.catch_up - 1.0).max(0.1);
     let nodes = nodes.max(1) as f64;
     // The run does not wait for the last node to settle.
@@ -317,8 +315,11 @@ mod tests {
 
     #[test]
     fn a_roll_settles_between_nodes_and_not_after_the_last() {
+        use std::time::Duration;
         let policy = Policy { settle: Duration::from_secs(10), drain_timeout: Duration::ZERO, ..Policy::default() };
         let rates = Rates { catch_up: f64::INFINITY, ..Rates::default() };
         assert!((roll_seconds(1.0, 3, &rates, &policy) - 23.0).abs() < 1e-9);
+        let policy = Policy { drain_timeout: Duration::from_secs(60), ..policy };
+        assert!((roll_seconds(1.0, 3, &Rates { drain: Some(18.0), ..rates }, &policy) - 77.0).abs() < 1e-9);
     }
 }

@@ -201,11 +201,21 @@ pub struct Rates {
     /// The ratio of the slowest past run to the median, at least 1. A server that was once three times as slow will be so again.
     pub spread: f64,
     pub source: RateSource,
+    /// The seconds that the drain of a node has taken in recent rolls.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub drain: Option<f64>,
 }
 
 impl Default for Rates {
     fn default() -> Self {
-        Self { costs: Costs::default(), factors: [1.0; 3], catch_up: 4.0, spread: 1.0, source: RateSource::Default }
+        Self {
+            costs: Costs::default(),
+            factors: [1.0; 3],
+            catch_up: 4.0,
+            spread: 1.0,
+            source: RateSource::Default,
+            drain: None,
+        }
     }
 }
 

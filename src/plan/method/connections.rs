@@ -1,4 +1,4 @@
-//! How the tables that are connected with a statement's own affect its method (docs/troubleshooting/hangs.md).
+//! How the tables that are connected with a statement's own affect its method (docs/reference/hangs-details.md).
 
 use std::collections::BTreeSet;
 

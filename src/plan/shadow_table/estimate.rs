@@ -1,10 +1,14 @@
 //! How long a shadow table takes: its backfill, its proof, and the roll that builds its indexes. The factors are rough:
 //! `tests/bench/large-table` prints the estimate beside the real time.
 
+use crate::ddl::Reason;
 use crate::ddl::model::{Key, Table};
 use crate::plan::estimate::work::{Job, WorkKind};
 use crate::plan::estimate::{Amount, REPLICATED_CHUNK_SLOWDOWN, roll_seconds};
 use crate::plan::{LateIndexes, PlannedStatement, ShadowTable, Situation, VerifyRows};
+use crate::plan::{Policy, WRITE_STALL};
+use crate::reason_code::ReasonCode;
+use crate::text::seconds;
 
 /// The proof's time beside that of the server's own copy of the bare rows.
 const PROOF_TIME_FACTOR: f64 = 0.4;
@@ -68,11 +72,29 @@ pub(in crate::plan) fn add_cut_over_stalls(statements: &mut [PlannedStatement], 
         let tables = statements[at].shadow_tables();
         let Some(copied) = tables.first().map(|table| table.statement) else { continue };
         let stall = tables.iter().map(of_table).sum::<f64>() * Job::default().overhead(&rates.costs);
+        let copies = tables.iter().filter(|table| !table.is_swap_back()).count();
         let proofs: f64 = tables.iter().filter_map(proof_of_kept).sum();
         let place = at + statements[at..].iter().position(|it| it.index == copied).unwrap_or(0);
         let estimate = &mut statements[place].estimate;
         estimate.stall_seconds = Some(stall);
         // About as many statements prepare the copy.
         estimate.total_seconds = estimate.total_seconds.map(|total| total + 2.0 * stall + proofs);
+        if copies > 1 && statements[place].outlasts_any_limit(situation.policy) && !situation.accepts(WRITE_STALL) {
+            let text = format!(
+                "{copies} tables are swapped together, so writes would wait for about {}; max_stall is {}. Put the DROP and the ADD \
+                 of each foreign key next to the changes of its own two tables. Or accept the wait: --accept {WRITE_STALL}.",
+                seconds(stall),
+                seconds(situation.policy.max_stall.as_secs_f64())
+            );
+            statements[place].reasons.push(Reason::new(ReasonCode::StallOverPolicy, text));
+        }
+    }
+}
+
+impl PlannedStatement {
+    /// Whether its swap is expected to exceed `max_stall`. A lower limit than the default chooses methods, but no swap could keep it.
+    pub(crate) fn outlasts_any_limit(&self, policy: &Policy) -> bool {
+        let limit = policy.max_stall.max(Policy::default().max_stall).as_secs_f64();
+        self.method().swaps() && self.estimate.stall_seconds.is_some_and(|stall| stall > limit)
     }
 }

@@ -25,6 +25,9 @@ pub struct RevertibleSwap {
     /// An old table no longer exists, as after a restore.
     #[serde(skip)]
     pub is_gone: bool,
+    /// It is gone because a revert has swapped it back, and the table that it has replaced waits for its drop.
+    #[serde(skip)]
+    pub is_swapped_back: bool,
     /// Why all writes to the tables in use fail, where `status` has found that.
     #[serde(skip)]
     pub fault: Option<String>,

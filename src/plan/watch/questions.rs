@@ -21,12 +21,20 @@ impl Watch {
 impl PlannedStatement {
     /// Refuses the statement until the code of the question is accepted.
     pub(super) fn ask(&mut self, question: Reason) {
-        if !self.open.contains(&question.code) {
-            self.open.push(question.code.clone());
-            self.conditions.push(Condition { code: question.code.clone(), text: question.text.clone() });
+        let code = ReasonCode::parse(&question.code).map_or(question.code.clone(), |it| it.accept_code().to_owned());
+        if !self.open.contains(&code) {
+            self.open.push(code.clone());
+            self.conditions.push(Condition { code, text: question.text.clone() });
+            self.decided_by.push(question.code.clone());
             self.reasons.insert(0, question);
         }
-        (self.execution, self.decided_by) = (Execution::Refuse, self.open.clone());
+        let is_open = |code: &str| self.open.iter().any(|it| it == code);
+        let respelled = self
+            .decided_by
+            .iter()
+            .filter(|code| !is_open(code) && ReasonCode::parse(code).is_some_and(|it| is_open(it.accept_code())));
+        self.decided_by = self.open.iter().chain(respelled).cloned().collect();
+        self.execution = Execution::Refuse;
     }
 }
 

@@ -100,7 +100,7 @@ impl WantedWatch {
                 };
                 (
                     format!("writes to {what}, {rows}, and changes of {columns},"),
-                    format!("They would be lost with {what}."),
+                    format!("Otherwise they would reach only {what}, which the migration then removes."),
                 )
             }
             Purpose::Target { what, .. } => (all.clone(), format!("{what} is not filled yet.")),

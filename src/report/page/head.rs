@@ -140,6 +140,13 @@ impl Facts<'_> {
             let of = format!("{all} of {} nodes{turns}", self.nodes.len());
             tiles.push(("Longest that a node was out", seconds(away), of));
         }
+        if let Some(stall) = self.summary.tally.as_ref().map(|it| it.longest_stall_seconds).filter(|it| *it > 0.0) {
+            tiles.push(("Longest stall", seconds(stall), "of the cluster’s writes".to_owned()));
+        }
+        let fenced = self.summary.fenced_seconds + self.story.deployed.iter().map(|it| it.fenced_seconds).sum::<f64>();
+        if fenced > 0.0 {
+            tiles.push(("Writes were rejected for", seconds(fenced), "with error 1205".to_owned()));
+        }
         let writes: Vec<u64> = self.samples.iter().map(|sample| total_writes_per_second(sample.point)).collect();
         if !writes.is_empty() {
             let mean = writes.iter().sum::<u64>() / writes.len() as u64;

@@ -1,6 +1,7 @@
 //! One page of HTML for one run, for a change ticket: it needs nothing else, no script and no network.
 
 mod chart;
+mod deploy;
 mod head;
 mod lanes;
 mod rests;
@@ -21,6 +22,7 @@ use crate::sql::without_secrets;
 use crate::text::seconds;
 use crate::upgrade::{Step, UpgradePlan};
 
+pub use deploy::Deployed;
 use lanes::{Lane, Span, lanes};
 use rests::Rest;
 pub(crate) use words::notes_of_steps;
@@ -51,6 +53,8 @@ pub struct Story {
     pub summary: Value,
     /// What has become of each statement.
     pub results: Vec<StatementResult>,
+    /// For a `migrate` command: the statements of its tool.
+    pub deployed: Vec<Deployed>,
     /// The run's record. A run of an older version has none.
     pub chunks: Vec<Chunk>,
     /// What its steps show, where there is no record.
@@ -97,6 +101,7 @@ pub fn page(story: &Story) -> String {
     facts.tiles(&mut html);
     facts.write_timeline(&mut html);
     facts.statements(&mut html);
+    facts.write_deploy(&mut html);
     facts.write_version_changes(&mut html);
     facts.checks(&mut html);
     facts.log(&mut html);

@@ -51,12 +51,12 @@ impl Brief {
             }
             other if self.has_statement_lines && is_routine(other) => None,
             Event::ToiSent { node, statement, sql } if sql.contains(OWN_PREFIX) => {
-                log(format!("all   a step of statement {statement}, sent to {node}"))
+                log(format!("all   a helper statement for statement {statement}, sent to {node}"))
             }
             Event::RowsStarted { node, statement, sql } | Event::DdlStarted { node, statement, sql, .. }
                 if sql.contains(OWN_PREFIX) =>
             {
-                log(format!("{node}  a step of statement {statement}"))
+                log(format!("{node}  a helper statement for statement {statement}"))
             }
             Event::RsuProven { node, .. } => log(format!("{node}  in RSU mode")),
             Event::CaughtUp { node, seconds, .. } => log(format!("{node}  caught up in {seconds:.2} s, Synced")),

@@ -11,6 +11,7 @@ use crate::ddl::Algorithm;
 use crate::plan::{Estimate, Method};
 use crate::report::Style;
 use crate::report::grid::Grid;
+use crate::report::page::Deployed;
 use crate::report::style::count;
 use crate::run::{RunKind, RunState, RunSummary, StatementState};
 
@@ -69,6 +70,20 @@ pub(crate) struct ToolStatement {
     pub(crate) method: Method,
     /// `None` for a statement on a new table, which needs none.
     pub(crate) run: Option<PastRun>,
+}
+
+impl ToolStatement {
+    pub(crate) fn for_page(&self) -> Deployed {
+        let summary = RunSummary::read(self.run.as_ref().map_or(&Value::Null, |run| &run.outcome));
+        Deployed {
+            sql: self.sql.clone(),
+            method: self.method,
+            run: self.run.as_ref().map(|run| (run.outcome_word(), run.run.clone())),
+            seconds: summary.apply_seconds.unwrap_or(0.0),
+            stall_seconds: summary.toi_seconds,
+            fenced_seconds: summary.fenced_seconds,
+        }
+    }
 }
 
 /// Renders the statements of a `migrate` command, which follow its [`history`].

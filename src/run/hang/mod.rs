@@ -1,4 +1,4 @@
-//! DDL or an applier that waits for a lock on some node, and so stops the writes of the whole cluster (docs/troubleshooting/hangs.md).
+//! DDL or an applier that waits for a lock on some node, and so stops the writes of the whole cluster (docs/reference/hangs-details.md).
 
 mod judge;
 #[cfg(test)]

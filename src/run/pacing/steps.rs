@@ -41,7 +41,7 @@ impl PacedStep {
         let statements = plan.statements_of(pass);
         let method = statements.first().map_or(Method::Toi, |first| first.method());
         let (what, all) = (statement_range_label(&statements), worst_case_seconds(plan, &statements));
-        let destroys = statements.iter().any(|one| !one.destroys.is_empty());
+        let destroys = statements.iter().any(|one| takes_data_away(one));
         let holds = |own: Option<Hold>, loses: bool| own.into_iter().chain(loses.then_some(Hold::DataLoss)).collect();
         match before {
             Before::Node(node) if method.swaps() => Self {
@@ -92,7 +92,7 @@ impl PacedStep {
         let mut holds = Vec::new();
         let swaps = (first..=last).flat_map(|pass| plan.steps_of(pass)).any(|step| matches!(step, PassStep::Swap));
         holds.extend(swaps.then_some(Hold::Swap));
-        holds.extend(statements.iter().any(|one| !one.destroys.is_empty()).then_some(Hold::DataLoss));
+        holds.extend(statements.iter().any(|one| takes_data_away(one)).then_some(Hold::DataLoss));
         holds.extend((first..=last).flat_map(|pass| plan.needs_of(pass)).any(|it| it.drains).then_some(Hold::Node));
         Self {
             name: statement_range_label(&statements),
@@ -135,6 +135,11 @@ fn last_fenced_pass(plan: &Plan, pass: usize) -> Option<usize> {
         }
         last = now;
     }
+}
+
+/// A drop that is kept loses nothing, but the running release misses its column or table all the same.
+fn takes_data_away(statement: &PlannedStatement) -> bool {
+    !statement.destroys.is_empty() || !statement.keeps.is_empty()
 }
 
 fn uncertainty(plan: &Plan) -> f64 {
@@ -196,6 +201,12 @@ mod tests {
             steps(&[("RSU", Value::Null), ("SHADOW-TABLE", Value::Null)]),
             [node("n1"), node("n2"), node("n3"), copy, swap]
         );
+    }
+
+    #[test]
+    fn a_drop_that_is_kept_has_the_hold_of_any_drop() {
+        let kept = json!({ "keeps": [{ "name": "d.t.c", "kept_as": "k", "until": "" }] });
+        assert_eq!(steps(&[("TOI", kept)])[0].1, [Hold::DataLoss]);
     }
 
     #[test]

@@ -49,6 +49,7 @@ pub fn tests() -> Vec<Test> {
         test!(Quick, a_command_that_was_killed_goes_on),
         test!(Full, a_tool_that_has_lost_its_node_is_started_again),
         test!(Quick, what_somebody_has_cleaned_up_runs_again),
+        test!(Full, a_fill_is_not_skipped_after_a_repair_of_its_source),
         test!(Long, two_at_once_wait_for_each_other),
         test!(Long, killed_again_and_again_a_history_ends_once),
         test!(Full, clients_get_what_a_node_would_give_them),
@@ -311,6 +312,25 @@ async fn a_tool_that_has_lost_its_node_is_started_again() -> Result<(), Error> {
     node.execute("update lost.t set src = 7 where id = 1").await?;
     follow_next(&said).expect_code(0);
     assert_eq!(node.value("select dst from lost.t where id = 1").await?.as_deref(), Some("14"));
+    Ok(())
+}
+
+async fn a_fill_is_not_skipped_after_a_repair_of_its_source() -> Result<(), Error> {
+    let sandbox = shared().await;
+    let node = &sandbox.nodes()[0];
+    database(&sandbox, "repaired").await;
+    node.execute_in(
+        "repaired",
+        "create table u (id int primary key, email char(9)); insert into u values (1, 'A'), (2, 'a')",
+    )
+    .await?;
+    let history =
+        "alter table u add if not exists lc char(9); update u set lc = lower(email); alter table u add unique (email)";
+    let start = || ran(migrate(&sandbox, &[], &script(&sandbox, "repaired", history)));
+    start().expect_code(1);
+    node.execute("update repaired.u set email = 'C' where id = 2").await?;
+    let asked = start().expect_code(1);
+    assert!(asked.stderr.contains("run-again@"), "{}", asked.stderr);
     Ok(())
 }
 

@@ -1,4 +1,4 @@
-//! From 11.2 on, the server's online copy of a partitioned table keeps writes that were rolled back (docs/troubleshooting/hangs.md).
+//! From 11.2 on, the server's online copy of a partitioned table keeps writes that were rolled back (docs/reference/hangs-details.md).
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -12,7 +12,7 @@ pub(super) use stages::{RunOptions, Stages, refuse_what_is_refused};
 use crate::cli::Global;
 use crate::cli::gone_nodes::GoneNodes;
 use crate::cli::metrics::MetricsArg;
-use crate::cli::pacing::{self, PacingArgs};
+use crate::cli::pacing::RunPacingArgs;
 use crate::cli::planning::RequestArgs;
 use crate::cli::terminal::consent::Consent;
 use crate::cli::terminal::detach::{self, Detach};
@@ -43,7 +43,7 @@ pub(crate) struct Args {
     #[command(flatten)]
     request: RequestArgs,
     /// Run a plan that `schema plan --out` has saved. It is refused when it has gone stale.
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["files", "execute", "to", "method", "database", "databases", "once", "baseline", "take_over", "check_timeout", "keep_dropped", "keep_old"])]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["files", "execute", "to", "to_utf8mb4", "write_script", "method", "database", "databases", "once", "baseline", "take_over", "check_timeout", "keep_dropped", "keep_old"])]
     plan: Option<PathBuf>,
     #[command(flatten)]
     run: RunArgs,
@@ -56,10 +56,7 @@ pub(super) struct RunArgs {
     #[arg(long, required_if_eq("format", "sql"))]
     pub(super) dry_run: bool,
     #[command(flatten)]
-    pacing: PacingArgs,
-    /// The share of the time in which row changes and copies work, such as 25%. `schema throttle` changes it meanwhile.
-    #[arg(long, value_name = "SHARE", value_parser = pacing::percent)]
-    throttle: Option<u8>,
+    pacing: RunPacingArgs,
     #[command(flatten)]
     pub(super) detach: Detach,
     #[command(flatten)]
@@ -100,7 +97,7 @@ impl RunArgs {
     }
 
     pub(super) fn pacing(&self, settings: &Settings) -> Pacing {
-        Pacing { throttle: self.throttle, ..self.pacing.applied_over(settings.pacing.clone()) }
+        self.pacing.applied_over(settings.pacing.clone())
     }
 }
 
@@ -147,6 +144,7 @@ async fn apply(args: &Args, global: &Global, view: &mut RunView) -> Result<Ended
         input.finish_earlier_attempt(&connector, view).await?;
         loop {
             let planned = input.plan(&connector).await?;
+            args.request.write_script_if_wanted(&planned.plan)?;
             let mut stages = Stages::new(args.run.options(), &connector, &input.settings, global, view);
             let mut checked = stages.check(planned, input.pacing.clone()).await?;
             stages.show(&mut checked).await?;

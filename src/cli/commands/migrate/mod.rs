@@ -15,6 +15,7 @@ use address::EndpointAddress;
 
 use crate::cli::gone_nodes::GoneNodes;
 use crate::cli::metrics::MetricsArg;
+use crate::cli::pacing::RunPacingArgs;
 use crate::cli::planning::{KeepArg, MethodArg};
 use crate::cli::terminal::consent::{Consent, Terminal};
 use crate::cli::terminal::next_step::ready_to_paste;
@@ -30,10 +31,13 @@ use crate::engine::migrate::{
     Asking, Baseline, CommandLine, Ended, Migration, Question, Terms, choose_node, unreplicated_names,
 };
 use crate::engine::planner::find_writer;
+use crate::engine::runtime::pacer::Pacer;
 use crate::failure::{ExitCode, Failure};
 use crate::plan::DATA_LOSS;
 use crate::report::printable;
 
+const TOOL_WAITS: &str = "While a statement waits for the window or at a hold, the tool gets no answer. Its own read timeout must be \
+                          longer than that wait, or off.";
 const NO_CLIENT: &str = "No client has connected to the endpoint: the command may take its address from elsewhere.";
 
 /// Runs a migration tool against a local endpoint that speaks MySQL's protocol.
@@ -87,6 +91,8 @@ pub(crate) struct Args {
     /// Accept a condition: CODE for every statement, CODE@ID for the one that a refusal named; may be repeated.
     #[arg(long, value_name = "CODE", value_delimiter = ',')]
     accept: Vec<String>,
+    #[command(flatten)]
+    pacing: RunPacingArgs,
     #[command(flatten)]
     keep: KeepArg,
     #[command(flatten)]
@@ -151,13 +157,17 @@ async fn migrate(args: Args, global: &Global) -> Result<i32, Failure> {
     args.keep.adjust(&mut settings.policy);
     // A framework sends one statement at a time, so the next one may change the table whose old version would be kept.
     settings.policy.keep_old = None;
+    settings.pacing = args.pacing.applied_over(settings.pacing.clone());
+    if Pacer::new(settings.pacing.clone())?.has_schedule() && !args.dry_run && !global.quiet {
+        output::note(TOOL_WAITS);
+    }
     if !args.dry_run {
         global.recorder.note_upcoming_run("migrate", &settings);
     }
     let connector = args.gone.connector_for_members(global.connect(&settings).await?, &settings).await?;
     let mut signals = Signals::listen()?;
     if args.dry_run {
-        return dry_run::run(&args, &args.terms(), &connector, &settings, &mut signals).await;
+        return dry_run::run(&args, &args.terms(), &connector, &settings, &mut signals, global.detail()).await;
     }
     let view = RunView::of_deploy(global);
     let watch = view.hang_watch(&connector);
@@ -177,6 +187,7 @@ async fn serve(
         Some(_) => migration.begin(args.wait, &mut view, &mut signals).await?,
         None => migration.may_serve(&mut view, &mut signals).await?,
     }
+    view.leave_terminal_to_tool();
     let (mut endpoint, baseline, mut child) = match start(args, &mut migration, connector, settings).await {
         Ok(started) => started,
         Err(failure) => {

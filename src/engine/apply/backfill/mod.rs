@@ -342,6 +342,31 @@ async fn transaction(
     marks: &Marks,
     statements: &[&PlannedStatement],
     mark: Option<Mark>,
+    attempt: (u32, bool),
+) -> Result<Result<Count, TooLarge>, ClusterError> {
+    let node = cx.nodes.all.iter().position(|it| it.name == open.session.node());
+    cx.session.working = node.map(|node| (node, open.session.thread_id()));
+    let ended = Box::pin(send_transaction(cx, open, marks, statements, mark, attempt)).await;
+    cx.session.working = None;
+    ended
+}
+
+/// Ends the statement of a transaction that a signal has dropped. While it waits for a row, the server does not see that its
+/// connection is gone, and keeps its locks.
+pub(crate) async fn kill_dropped_statement(cx: &mut Context<'_>) {
+    if let Some((node, thread)) = cx.session.working.take()
+        && let Err(error) = cx.nodes.connector.kill_query(&cx.nodes.all[node], thread).await
+    {
+        tracing::warn!("The statement could not be stopped: {error}");
+    }
+}
+
+async fn send_transaction(
+    cx: &mut Context<'_>,
+    open: &mut MigrationSession,
+    marks: &Marks,
+    statements: &[&PlannedStatement],
+    mark: Option<Mark>,
     (attempt, may_be_chunked): (u32, bool),
 ) -> Result<Result<Count, TooLarge>, ClusterError> {
     let next = mark.as_ref().and_then(Mark::next_statement);
@@ -411,6 +436,10 @@ async fn transaction(
             }
             Err(error) => return Err(error),
         }
+    }
+    if statements.last().and_then(|it| it.rows()).is_some_and(|rows| rows.transaction.is_some()) {
+        // The migration's own COMMIT comes between this statement and the next.
+        open.row_count = 0;
     }
     open.session.send_ahead(&[&marks.advance_sql(upto.as_deref(), None, count.changed, true), WSREP_ON_QUERY]).await?;
     marks.advance(&mut open.session, upto.as_deref(), None, count.changed, true).await?;

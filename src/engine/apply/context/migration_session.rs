@@ -21,6 +21,8 @@ pub(crate) struct SessionKeeper {
     pub(crate) open: Option<MigrationSession>,
     /// A new session on the writer, which has logged in while the run took the lease.
     pub(crate) spare: Option<Session>,
+    /// The node and thread of the transaction that is under way. It stays set if a signal drops that action.
+    pub(crate) working: Option<(usize, u32)>,
     /// SET statements that restore user variables with possible secrets, by statement index. They never go to the journal.
     pub(crate) secret: BTreeMap<usize, String>,
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures_util::future::LocalBoxFuture;
 
 use super::survey::{self, Surveyor};
+use crate::engine::apply::backfill::kill_dropped_statement;
 use crate::engine::apply::context::current_pass::CurrentPass;
 use crate::engine::apply::context::{Context, answer_for_error};
 use crate::engine::apply::method::rsu::Rsu;
@@ -58,6 +59,7 @@ impl<'a> Executor<'a> {
         let (cx, rules) = (&mut self.cx, action.rules());
         self.gone_are_out = self.gone_are_out || members::keep_gone_out(cx).await;
         cx.nodes.mode = Mode::of(rules, state, stop);
+        Box::pin(kill_dropped_statement(cx)).await;
         cx.nodes.sender.end_series().await;
         // The end of the run repeats this, and reports a failure.
         Box::pin(cx.nodes.restart_replication(|node| state.nodes.get(node).is_none_or(|it| it.in_service()))).await;

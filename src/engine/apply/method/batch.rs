@@ -57,7 +57,11 @@ async fn send_passes(
 ) -> Result<(usize, Option<Fault>), Answer> {
     let (first_pass, mut sent, mut in_toi) = (cx.pass.number, 0, 0);
     let (mut checked, mut rows, mut rows_when_checked) = (None::<Instant>, 0, 0);
-    while sent < length && rows <= MAX_ROWS && !stop.is_asked() {
+    let must_wait = |cx: &Context<'_>| {
+        let requests = cx.run.writer.requests();
+        requests.pause || requests.stop.is_some()
+    };
+    while sent < length && rows <= MAX_ROWS && !stop.is_asked() && !must_wait(cx) {
         cx.pass.number = first_pass + sent;
         if cx.pass.method() == Some(Method::Rows) {
             match rows::run_in_batch(cx, stop).await {

@@ -86,7 +86,7 @@ pub(crate) async fn log_only(nodes: &Nodes, node: usize, sql: &str, gtid: Gtid) 
 pub(super) async fn send(nodes: &mut Nodes, statement: &LocalStatement<'_>, time: Duration) -> Result<bool, SendError> {
     let node = statement.ddl.node;
     // DROP TRIGGER may get an instance of the table on which loading the triggers was interrupted
-    // (docs/troubleshooting/hangs.md). It then writes back only those that were loaded, so all later ones are lost (seen on
+    // (docs/reference/hangs-details.md). It then writes back only those that were loaded, so all later ones are lost (seen on
     // 10.11.19). The trigger therefore first becomes an empty one at the end of the list, by a statement that refuses such an
     // instance.
     if let Some(trigger) = &statement.ddl.drops

@@ -72,6 +72,7 @@ impl ShadowTableDriver<'_> {
             until: String::new(),
             has_expired: false,
             is_gone: false,
+            is_swapped_back: false,
             fault: None,
             unseen: None,
         };

@@ -46,7 +46,7 @@ impl Site for Context<'_> {
 /// Before a statement in TOI: caches instances of the pass's tables, which the statement before it may have closed.
 ///
 /// Otherwise clients open them, and one that is aborted while it parses the triggers leaves an instance on which every
-/// write fails with error 1064 (docs/troubleshooting/hangs.md).
+/// write fails with error 1064 (docs/reference/hangs-details.md).
 pub(super) async fn open_tables(nodes: &mut Nodes, pass: CurrentPass<'_>) {
     // The clients that the last statement has held up are opening them already.
     if nodes.sender.is_hurried() {

@@ -1,7 +1,7 @@
 //! Replaces a node's cached instances of a table with triggers, after DDL has closed them.
 //!
 //! Whoever opens a new instance parses the triggers. A client that an applier aborts just then leaves one in the cache on
-//! which every write fails (docs/troubleshooting/hangs.md). A reload removes such instances, and leaves enough sound ones that clients
+//! which every write fails (docs/reference/hangs-details.md). A reload removes such instances, and leaves enough sound ones that clients
 //! seldom have to open their own.
 //!
 //! A run opens the table anew on each node, as often as its clients need it, under a brief lock, and names a node on which it

@@ -7,7 +7,7 @@ use crate::failure::Failure;
 use crate::plan::{Grant, Level};
 use crate::sql::{Dialect, TableName};
 use crate::verify::{Object, ObjectKind as K, Scope};
-use crate::wanted::{Ignored, Schema, schema_of_snapshot};
+use crate::wanted::{Ignored, Schema, schema_of_snapshot, with_utf8mb4};
 
 const ROUTINES: &[K] = &[K::Function, K::Procedure, K::Package, K::PackageBody];
 
@@ -29,6 +29,12 @@ pub(crate) struct Hidden {
 }
 
 impl Present {
+    /// The statement that gives the database itself utf8mb4, unless it has that.
+    pub(crate) fn conversion_of_defaults(&self, database: &str, dialect: Dialect) -> Option<String> {
+        let alter = |defaults: &str| format!("ALTER DATABASE {} {defaults};\n", quote_name(database));
+        Some(with_utf8mb4(&alter(&self.defaults), dialect)).filter(|new| *new != alter(&self.defaults))
+    }
+
     pub(crate) fn of_files(schema: Schema) -> Self {
         Self { schema, usual_mode: "DEFAULT".to_owned(), ..Self::default() }
     }

@@ -19,7 +19,7 @@ pub(in crate::engine::planner) async fn weigh_unpacked_values(
 ) {
     for (before, after) in analyses.iter().filter_map(|it| it.before.as_deref().zip(it.after.as_deref())) {
         let table = TableName::new(before.database.as_deref().unwrap_or_default(), &before.name);
-        let unpacked = before.columns.iter().filter(|old| is_unpacked(old, after));
+        let unpacked = before.columns.iter().filter(|old| is_unpacked(old, before, after));
         let lengths = Vec::from_iter(unpacked.map(|column| format!("IFNULL(LENGTH({}), 0)", quote_name(&column.name))));
         let Some(facts) = sizes.get_mut(&table).filter(|_| !lengths.is_empty()) else { continue };
         let sql = format!(
@@ -38,7 +38,14 @@ pub(in crate::engine::planner) async fn weigh_unpacked_values(
     }
 }
 
-fn is_unpacked(old: &Column, after: &Table) -> bool {
+/// Whether the values are stored in another form afterwards, or a new stored column is computed from them.
+fn is_unpacked(old: &Column, before: &Table, after: &Table) -> bool {
     let differs = |new: &Column| new.compressed.is_none() || new.data_type.charset != old.data_type.charset;
-    old.compressed.is_some() && after.column_by_id(old.id).is_some_and(differs)
+    let is_computed_from_it = |new: &Column| {
+        before.column_by_id(new.id).is_none()
+            && !new.is_virtual()
+            && after.inputs_of(new).iter().any(|it| it.id == old.id)
+    };
+    old.compressed.is_some()
+        && (after.column_by_id(old.id).is_some_and(differs) || after.columns.iter().any(is_computed_from_it))
 }

@@ -16,6 +16,7 @@ use crate::config::Settings;
 use crate::engine::Signals;
 use crate::engine::migrate::{Baseline, DryRun, Terms, choose_node};
 use crate::failure::{ExitCode, Failure};
+use crate::report::plan::Detail;
 use crate::report::printable;
 use confine::Confinement;
 
@@ -29,6 +30,7 @@ pub(super) async fn run(
     connector: &Connector,
     settings: &Settings,
     signals: &mut Signals,
+    detail: Detail,
 ) -> Result<i32, Failure> {
     let stopped = || Failure::refused("Stopped at your request. Nothing was changed.");
     let node = choose_node(connector, None).await?;
@@ -73,7 +75,7 @@ pub(super) async fn run(
     let forecast = dry_run.end(code, ended, &endpoint)?;
     let next = (code == 0 && !forecast.has_refusal()).then(|| terms.next(forecast.questions(), &seen));
     match args.format {
-        Format::Human => output::print_folded(&printable(&page::page(&forecast, next.as_deref())))?,
+        Format::Human => output::print_folded(&printable(&page::page(&forecast, next.as_deref(), detail)))?,
         Format::Json => output::print_json(&json::json(&forecast, code, next.as_deref()))?,
     }
     let is_refused = forecast.has_refusal() || forecast.questions().chain(&forecast.doubts).next().is_some();

@@ -1,20 +1,27 @@
 //! A forecast for a person. It ends with what belongs on a ticket.
 
 use crate::engine::migrate::{Commits, Forecast, NO_ROLLBACK, RowForecast, Size, Step};
+use crate::plan::Method;
+use crate::report::plan::{Detail, MOST_ROWS, QUICK_SECONDS};
 use crate::text::{seconds, thousands};
 
 /// How far the lines under a statement are indented.
 const NOTE_INDENT: &str = "       ";
 
 /// `next` is the command for the real run, unless that cannot succeed.
-pub(super) fn page(forecast: &Forecast, next: Option<&str>) -> String {
+pub(super) fn page(forecast: &Forecast, next: Option<&str>, detail: Detail) -> String {
     let mut page = String::new();
     let mut section = |head: &str, items: Vec<String>| {
         if !items.is_empty() {
             page.push_str(&format!("{head}\n  {}\n\n", items.join("\n").replace('\n', "\n  ")));
         }
     };
-    let mut changes = Vec::from_iter(forecast.numbered().map(|(number, step)| lines(number, step)));
+    let folds = detail == Detail::Brief && forecast.steps.len() > MOST_ROWS;
+    let listed = forecast.numbered().filter(|(_, step)| !(folds && is_routine(step)));
+    let mut changes = Vec::from_iter(listed.map(|(number, step)| lines(number, step)));
+    if let quick @ 1.. = forecast.steps.len() - changes.len() {
+        changes.push(format!("Not listed: {} quick schema change(s). `-v` lists all.", thousands(quick as u64)));
+    }
     if forecast.small_row_changes > 0 {
         changes
             .push(format!("Not listed: {} statement(s) that change few rows.", thousands(forecast.small_row_changes)));
@@ -39,6 +46,15 @@ pub(super) fn page(forecast: &Forecast, next: Option<&str>) -> String {
         page.push_str(&format!("{label}: {next}\n"));
     }
     page
+}
+
+/// Whether there is nothing to say of a statement but that it runs at once.
+fn is_routine(step: &Step) -> bool {
+    step.methods.iter().all(|method| *method == Method::Toi)
+        && step.seconds.is_some_and(|seconds| seconds < QUICK_SECONDS)
+        && !step.breaks_application
+        && (step.notes.is_empty() && step.warnings.is_empty())
+        && (step.rows.is_none() && step.question.is_none() && step.refusal.is_none())
 }
 
 fn lines(number: usize, step: &Step) -> String {
@@ -89,7 +105,8 @@ fn summary(forecast: &Forecast) -> Vec<String> {
         || "Running application: nothing is renamed or dropped under it.".to_owned(),
         |(number, time)| {
             format!(
-                "Running application: it may not fit the schema for about {}, from statement {number} to the end.",
+                "Running application: its queries may fail from statement {number} on, until the new release runs. The deploy ends \
+                 about {} after that statement.",
                 seconds(time)
             )
         },
@@ -100,4 +117,23 @@ fn summary(forecast: &Forecast) -> Vec<String> {
         lines.push(format!("These figures leave out what is of unknown size: statement(s) {}.", unknown.join(", ")));
     }
     lines
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_dry_run_lists_only_what_matters() {
+        let step = |n: usize| Step {
+            statement: format!("ALTER TABLE t{n}"),
+            methods: vec![if n == 7 { Method::Rsu } else { Method::Toi }],
+            seconds: Some(0.1),
+            ..Step::default()
+        };
+        let forecast = Forecast { steps: (1..=100).map(step).collect(), ..Forecast::default() };
+        let brief = page(&forecast, None, Detail::Brief);
+        assert!(brief.contains("ALTER TABLE t7\n") && brief.contains("Not listed: 99 quick"), "{brief}");
+        assert_eq!(page(&forecast, None, Detail::Full).matches("ALTER TABLE").count(), 100);
+    }
 }
