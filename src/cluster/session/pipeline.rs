@@ -18,6 +18,8 @@ use crate::server_error;
 const END_MARKER_COLUMN: &str = "galera_schema_end";
 /// How long the answer to a query may wait for its caller.
 const MAX_ANSWER_AGE: Duration = Duration::from_millis(250);
+/// The most groups in one request, and the bytes after which it takes no further one. An error wastes the rest of a request.
+const MAX_GROUPS_AND_BYTES: (usize, usize) = (16, 32_000);
 /// How long a plugin that was not loaded is assumed to be still missing.
 const MISSING_PLUGIN_TTL: Duration = Duration::from_secs(5);
 
@@ -69,6 +71,27 @@ impl Pipeline {
 }
 
 impl Session {
+    /// Sends the first group of statements ahead with some of the next ones, unless it has gone with an earlier group.
+    /// Each group must have a statement that is not a plain query. Until one fails, the caller must send nothing else.
+    pub(crate) async fn send_groups_ahead(
+        &mut self,
+        groups: impl IntoIterator<Item = Vec<String>>,
+    ) -> Result<(), ClusterError> {
+        let mut groups = groups.into_iter().take(MAX_GROUPS_AND_BYTES.0);
+        let mut statements = groups.next().unwrap_or_default();
+        let has_gone = |sql: &String| !is_read_only(sql) && self.pipeline.waiting.iter().any(|(sent, _)| sent == sql);
+        if statements.is_empty() || statements.iter().any(has_gone) {
+            return Ok(());
+        }
+        for group in groups {
+            if statements.iter().chain(&group).map(String::len).sum::<usize>() > MAX_GROUPS_AND_BYTES.1 {
+                break;
+            }
+            statements.extend(group);
+        }
+        self.send_ahead(&Vec::from_iter(statements.iter().map(String::as_str))).await
+    }
+
     /// Sends statements now that the caller sends next, in this order. They run up to the first error.
     ///
     /// # Errors

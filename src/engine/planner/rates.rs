@@ -50,6 +50,8 @@ pub(super) async fn delays(
     const COMMIT_PROBE_TIMEOUT: Duration = Duration::from_secs(1);
     /// The seconds of work that are worth the measurement.
     const MIN_WORK_SECONDS: f64 = 0.1;
+    /// The same for the processors, whose probes take 0.3 s. Beside a fence they are always measured: its time decides a question.
+    const MIN_CONTENDED_SECONDS: f64 = 3.0;
     let work: f64 = plan.statements.iter().map(|it| it.estimate.chunk_seconds).sum();
     let (mut commits, mut contentions) = (Vec::new(), Vec::new());
     for node in
@@ -58,7 +60,9 @@ pub(super) async fn delays(
         commits.extend(
             timeout(COMMIT_PROBE_TIMEOUT, connector.observe(node, commit_wait)).await.ok().and_then(Result::ok),
         );
-        contentions.extend(connector.observe(node, contention).await.ok().flatten());
+        if work > MIN_CONTENDED_SECONDS || plan.statements.iter().any(|it| !it.watches.is_empty()) {
+            contentions.extend(connector.observe(node, contention).await.ok().flatten());
+        }
     }
     commits.sort_unstable();
     contentions.sort_by(f64::total_cmp);

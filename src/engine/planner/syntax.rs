@@ -29,7 +29,7 @@ pub(super) async fn check(
     let mut unreadable = BTreeMap::new();
     let mut database = None;
     let mut read_as = None;
-    for analysis in analyses {
+    for (at, analysis) in analyses.iter().enumerate() {
         if analysis.source.database != database {
             database.clone_from(&analysis.source.database);
             // Select the database, or the parser stops at the first unqualified name. If this plan has yet to create it, the
@@ -38,45 +38,30 @@ pub(super) async fn check(
                 ignore_server_error(session.query(&format!("USE {}", quote_name(name))).await)?;
             }
         }
-        let sql = match analysis.role {
-            // The offline rules have already found a problem, and explain it better.
-            _ if !analysis.problems.is_empty() => continue,
-            StatementRole::Change => prepare_sql(analysis),
-            // The server prepares no EXECUTE.
-            StatementRole::Rows if analysis.effect.kind == Kind::Execute => continue,
-            StatementRole::Rows if analysis.source.sql.len() < MAX_CHECKED_SQL_BYTES => prepare_sql(analysis),
-            // sql_mode and character sets decide how the statements after them are read.
-            StatementRole::Session => {
-                read_as = None;
-                let reason = match apply_set(
-                    &mut session,
-                    analysis.trial_sql(),
-                    analysis.dialect,
-                    analysis.source.database.as_deref(),
-                )
+        // sql_mode and character sets decide how the statements after them are read.
+        if analysis.role == StatementRole::Session && analysis.problems.is_empty() {
+            read_as = None;
+            let reason = match apply_set(&mut session, analysis.trial_sql(), analysis.dialect, database.as_deref())
                 .await
-                {
-                    Ok(done) => done.err().map(|does| {
-                        let text = format!(
-                            "It {does}, so the plan cannot try it. Do it in an INSERT, an UPDATE or a procedure."
-                        );
-                        Reason::new(ReasonCode::QueryRefused, text)
-                    }),
-                    Err(error) => refusal_if_syntax_error(analysis, Err(error))?,
-                };
-                unreadable.extend(reason.map(|reason| (analysis.index, reason)));
-                continue;
-            }
-            // An unknown statement is most likely a typing error, and the server's message says where it is.
-            StatementRole::Unsupported(_) if analysis.effect.kind == Kind::Unknown => prepare_sql(analysis),
-            StatementRole::Rows | StatementRole::LeftOut(_) | StatementRole::Unsupported(_) => continue,
-        };
+            {
+                Ok(done) => done.err().map(|does| {
+                    let text =
+                        format!("It {does}, so the plan cannot try it. Do it in an INSERT, an UPDATE or a procedure.");
+                    Reason::new(ReasonCode::QueryRefused, text)
+                }),
+                Err(error) => refusal_if_syntax_error(analysis, Err(error))?,
+            };
+            unreadable.extend(reason.map(|reason| (analysis.index, reason)));
+        }
+        let Some(sql) = prepare_sql(analysis) else { continue };
         if read_as != Some(analysis.dialect) && !has_same_dialect(&mut session, analysis.dialect).await? {
             unreadable.insert(analysis.index, unknown_sql_mode_refusal());
             // The following statements would be misread too.
             break;
         }
         read_as = Some(analysis.dialect);
+        let alike = analyses[at..].iter().take_while(|it| it.is_read_like(analysis));
+        session.send_groups_ahead(alike.map_while(|it| Some(vec![prepare_sql(it)?]))).await?;
         if let Some(reason) = refusal_if_syntax_error(analysis, session.query(&sql).await)? {
             unreadable.insert(analysis.index, reason);
         }
@@ -105,9 +90,21 @@ fn unknown_sql_mode_refusal() -> Reason {
     Reason::new(ReasonCode::SettingRefused, text)
 }
 
-fn prepare_sql(analysis: &Analysis) -> String {
-    // A hex literal needs no escaping, so the statement arrives unchanged in any `sql_mode`.
-    format!("PREPARE galera_schema_reads FROM {}", hex_text(&analysis.source.sql))
+/// The PREPARE of a statement, if the server is to read it.
+fn prepare_sql(analysis: &Analysis) -> Option<String> {
+    let is_read = match analysis.role {
+        StatementRole::Change => true,
+        // The server prepares no EXECUTE.
+        StatementRole::Rows => {
+            analysis.effect.kind != Kind::Execute && analysis.source.sql.len() < MAX_CHECKED_SQL_BYTES
+        }
+        // An unknown statement is most likely a typing error, and the server's message says where it is.
+        StatementRole::Unsupported(_) => analysis.effect.kind == Kind::Unknown,
+        StatementRole::Session | StatementRole::LeftOut(_) => false,
+    };
+    // The offline rules explain a problem better. A hex literal needs no escaping, so it arrives unchanged in any `sql_mode`.
+    (is_read && analysis.problems.is_empty())
+        .then(|| format!("PREPARE galera_schema_reads FROM {}", hex_text(&analysis.source.sql)))
 }
 
 fn syntax_error(analysis: &Analysis, message: &str) -> Reason {

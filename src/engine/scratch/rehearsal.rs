@@ -155,7 +155,7 @@ impl Rehearsal {
     ) -> LocalBoxFuture<'a, Result<(), ClusterError>> {
         Box::pin(async move {
             let mut database = None;
-            for analysis in analyses {
+            for (at, analysis) in analyses.iter().enumerate() {
                 if analysis.source.database != database {
                     database.clone_from(&analysis.source.database);
                     if let Some(scratch) = database.as_ref().and_then(|name| self.scratch.scratch_name_of(name)) {
@@ -175,15 +175,13 @@ impl Rehearsal {
                 {
                     ignore_server_error(session.query(&sql).await)?;
                 }
+                let alike = analyses[at..].iter().take_while(|it| it.is_read_like(analysis));
+                session.send_groups_ahead(alike.map_while(|it| self.first_requests(it))).await?;
                 match analysis.role {
                     StatementRole::Session if self.is_set => {}
                     StatementRole::Session => self.apply_set(session, analysis).await?,
+                    StatementRole::Change if self.plays(analysis) => self.rehearse_statement(session, analysis).await?,
                     StatementRole::Change if self.unlike.contains(&analysis.index) => {}
-                    StatementRole::Change
-                        if is_rehearsed(analysis.effect.kind, &analysis.source.sql, analysis.dialect) =>
-                    {
-                        self.rehearse_statement(session, analysis).await?
-                    }
                     StatementRole::Change if changes_no_table(analysis.effect.kind) => {
                         self.routines.extend(analysis.effect.object.as_ref().map(|name| name.to_lowercase()));
                     }
@@ -318,6 +316,33 @@ impl Rehearsal {
         }
     }
 
+    fn plays(&self, analysis: &Analysis) -> bool {
+        !self.unlike.contains(&analysis.index)
+            && is_rehearsed(analysis.effect.kind, &analysis.source.sql, analysis.dialect)
+    }
+
+    /// All that is sent for a statement if nothing fails. `None` if that is not known beforehand.
+    fn first_requests(&self, analysis: &Analysis) -> Option<Vec<String>> {
+        match analysis.role {
+            StatementRole::Rows => Some(vec![Session::single_statement_sql(&self.explain_sql(analysis)?)]),
+            StatementRole::Change if self.plays(analysis) => {
+                let mut sql = self.scratch.with_scratch_names(&analysis.source.sql, self.dialect);
+                if analysis.judgement.algorithm.is_some() {
+                    sql = with_algorithm_and_lock(&sql, self.dialect, Algorithm::Instant, Lock::None)?;
+                }
+                Some(self.requests(analysis, &sql))
+            }
+            _ => None,
+        }
+    }
+
+    /// One try of a statement, and the queries that show what it did.
+    fn requests(&self, analysis: &Analysis, sql: &str) -> Vec<String> {
+        let count = analysis.judgement.algorithm.map(|_| ROWS_READ.to_owned());
+        let tried = [count.clone(), Some(Session::single_statement_sql(sql)), count].into_iter().flatten();
+        tried.chain(self.reliably_copied_tables(analysis).map(|name| self.scratch.show_create_copy_sql(name))).collect()
+    }
+
     async fn rehearse_statement(&mut self, session: &mut Session, analysis: &Analysis) -> Result<(), ClusterError> {
         let sql = self.scratch.with_scratch_names(&analysis.source.sql, self.dialect);
         match self.run_cheapest_way(session, analysis, &sql).await {
@@ -338,13 +363,7 @@ impl Rehearsal {
         analysis: &Analysis,
         sql: &str,
     ) -> Result<Option<ServerChoice>, ClusterError> {
-        let shows: Vec<String> =
-            self.reliably_copied_tables(analysis).map(|name| self.scratch.show_create_copy_sql(name)).collect();
-        let shows = shows.iter().map(String::as_str);
         let Some(rules) = analysis.judgement.algorithm else {
-            session
-                .send_ahead(&[Session::single_statement_sql(sql).as_str()].into_iter().chain(shows).collect::<Vec<_>>())
-                .await?;
             return self.scratch.run(session, sql, false).await.map(|()| None);
         };
         // A table copy raises `Handler_read_rnd_next` even on an empty table, which is how it is detected.
@@ -352,10 +371,7 @@ impl Rehearsal {
         while let Some(lock) = way.lock
             && let Some(text) = with_algorithm_and_lock(sql, self.dialect, way.algorithm, lock)
         {
-            let one = Session::single_statement_sql(&text);
-            session
-                .send_ahead(&[ROWS_READ, &one, ROWS_READ].into_iter().chain(shows.clone()).collect::<Vec<_>>())
-                .await?;
+            session.send_groups_ahead([self.requests(analysis, &text)]).await?;
             let before = rows_read(session).await?;
             match self.scratch.run(session, &text, false).await {
                 Ok(()) => {
@@ -407,19 +423,19 @@ impl Rehearsal {
         Ok(left)
     }
 
+    fn explain_sql(&self, analysis: &Analysis) -> Option<String> {
+        /// A longer statement is not checked: it has few tables and many values.
+        const MAX_EXPLAINED_SQL_LEN: usize = 100_000;
+        let sql = &analysis.source.sql;
+        (analysis.effect.kind == Kind::Dml && !self.is_unsure(analysis) && sql.len() <= MAX_EXPLAINED_SQL_LEN)
+            .then(|| format!("EXPLAIN {}", self.scratch.with_scratch_names(sql, self.dialect)))
+    }
+
     /// Checks with EXPLAIN that the tables and columns of a row change exist. Nothing is executed.
     async fn explain_row_change(&mut self, session: &mut Session, analysis: &Analysis) -> Result<(), ClusterError> {
         /// The errors for a wrong table, a wrong column, or a wrong number of values.
         const NAME_OR_COUNT_ERRORS: [u16; 5] = [1146, 1054, 1109, 1110, 1136];
-        /// A longer statement is not checked: it has few tables and many values.
-        const MAX_EXPLAINED_SQL_LEN: usize = 100_000;
-        if analysis.effect.kind != Kind::Dml
-            || self.is_unsure(analysis)
-            || analysis.source.sql.len() > MAX_EXPLAINED_SQL_LEN
-        {
-            return Ok(());
-        }
-        let sql = format!("EXPLAIN {}", self.scratch.with_scratch_names(&analysis.source.sql, self.dialect));
+        let Some(sql) = self.explain_sql(analysis) else { return Ok(()) };
         match self.scratch.run(session, &sql, false).await {
             Err(error) if error.code().is_some_and(|code| NAME_OR_COUNT_ERRORS.contains(&code)) => {
                 self.record_refusal(session, analysis, error).await

@@ -183,6 +183,11 @@ impl Analysis {
         self.inlined.as_deref().unwrap_or(&self.source.sql)
     }
 
+    /// Whether both statements have the same default database and dialect.
+    pub(crate) fn is_read_like(&self, other: &Self) -> bool {
+        self.source.database == other.source.database && self.dialect == other.dialect
+    }
+
     /// Whether the statement's table will have triggers when it runs. `today` has the present tables, perhaps under other names.
     pub(crate) fn has_triggers(&self, today: &BTreeMap<TableName, TableFacts>) -> bool {
         let mut names = self.effect.tables.iter().chain(self.data.weighs.iter().flatten());
