@@ -6,6 +6,7 @@ use crate::cluster::{Connector, Node};
 use crate::config::Settings;
 use crate::engine::planner::{Tenants, tenant_names};
 use crate::failure::Failure;
+use crate::text::shell_word;
 
 #[derive(Clone, Debug, clap::Args)]
 pub(super) struct DatabaseArgs {
@@ -27,6 +28,18 @@ impl DatabaseArgs {
 
     pub(super) fn tenants(&self) -> Tenants {
         Tenants { included: self.databases.clone(), excluded: self.exclude.clone() }
+    }
+
+    /// The options for a shell, each after a space.
+    pub(super) fn as_typed(&self) -> String {
+        let named = self.database.iter().map(|name| ("database", name.as_str()));
+        let included = self.databases.iter().map(|it| ("databases", it.glob().glob()));
+        let excluded = self.exclude.iter().map(|it| ("exclude", it.glob().glob()));
+        named
+            .chain(included)
+            .chain(excluded)
+            .map(|(option, value)| format!(" --{option} {}", shell_word(value)))
+            .collect()
     }
 
     /// Fails unless one of the options is given.

@@ -1,6 +1,6 @@
 //! Reads past runs for `history` and `report`.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
 use serde::Deserialize;
 
@@ -33,7 +33,7 @@ pub(super) async fn tool_statements(journal: &mut Journal, command: &str) -> Res
             Journalled::Run(run) => {
                 let (run, _) = without_values(*run);
                 let Ok(plan) = Plan::deserialize(&run.plan) else { continue };
-                (plan, Some(past_run(&run, &results(journal, &run).await?, None)))
+                (plan, Some(past_run(&run, &results(journal, &run).await?, &[])))
             }
         };
         let sql = plan.sent.as_ref().filter(|_| !plan.rolls_back).or(plan.statements.last().map(|it| &it.source.sql));
@@ -42,8 +42,24 @@ pub(super) async fn tool_statements(journal: &mut Journal, command: &str) -> Res
     Ok(all)
 }
 
-/// Joins a run's plan with what has become of each statement.
-pub(super) fn past_run(run: &RunRow, results: &[StatementResult], reverted_by: Option<String>) -> PastRun {
+/// The tenants of a run in which none of its `reverts` has changed anything.
+fn tenants_not_reverted(run: &RunRow, reverts: &[&RunRow]) -> Vec<String> {
+    if reverts.is_empty() {
+        return Vec::new();
+    }
+    let statements = |run: &RunRow| Plan::deserialize(&run.plan).map(|plan| plan.statements).unwrap_or_default();
+    let mut tenants = BTreeSet::from_iter(statements(run).into_iter().filter_map(|it| it.source.tenant));
+    for statement in reverts.iter().flat_map(|revert| statements(revert)) {
+        let objects = statement.effect.names.iter().chain(&statement.effect.tables);
+        for database in objects.map(|it| &it.database).chain(&statement.source.tenant) {
+            tenants.remove(database);
+        }
+    }
+    Vec::from_iter(tenants)
+}
+
+/// Joins a run's plan with what has become of each statement. `reverts` are those in force, the newest first.
+pub(super) fn past_run(run: &RunRow, results: &[StatementResult], reverts: &[&RunRow]) -> PastRun {
     let states: HashMap<usize, StatementState> = results.iter().map(|it| (it.index, it.state)).collect();
     let planned = Vec::<PastStatement>::deserialize(&run.plan["statements"]).ok();
     let predicted_seconds = planned.as_ref().and_then(|all| all.iter().map(|it| it.estimate.total_seconds).sum());
@@ -69,7 +85,8 @@ pub(super) fn past_run(run: &RunRow, results: &[StatementResult], reverted_by: O
         open: run.is_open(),
         partly_applied: run.state != RunState::Done && results.iter().any(|result| result.state.has_left_change()),
         reverts: run.plan["reverts"].as_str().map(str::to_owned),
-        reverted_by,
+        reverted_by: reverts.first().map(|it| it.id.clone()),
+        not_reverted: tenants_not_reverted(run, reverts),
         within: run.plan[ENCLOSING_RUN_FIELD].as_str().map(str::to_owned),
         title: crate::engine::title_of(run),
         holder: run.holder.clone(),

@@ -164,9 +164,9 @@ impl RequestArgs {
 
     /// With `--write-script`, ends the command after writing that file.
     pub(super) fn write_script_if_wanted(&self, plan: &crate::plan::Plan) -> Result<(), Failure> {
-        self.write_script
-            .as_ref()
-            .map_or(Ok(()), |file| Err(super::refusal::write_script(plan, file).unwrap_or_else(|it| it)))
+        self.write_script.as_ref().map_or(Ok(()), |file| {
+            Err(super::refusal::write_script(plan, file, &self.databases).unwrap_or_else(|it| it))
+        })
     }
 
     /// The declarative schema of `--to` or `--to-utf8mb4`.

@@ -3,9 +3,11 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use super::databases::DatabaseArgs;
 use super::terminal::consent::{command_with, this_command_with};
 use super::terminal::output;
 use crate::failure::Failure;
+use crate::migration::Framework;
 use crate::plan::{Plan, PlannedStatement};
 use crate::reason_code::ReasonCode;
 use crate::sql::without_secrets;
@@ -43,7 +45,7 @@ pub(super) fn next_for_script(plan: &Plan) -> Option<String> {
 }
 
 /// Writes the proposed script, and returns the refusal that says so. An existing file is never replaced.
-pub(super) fn write_script(plan: &Plan, file: &Path) -> Result<Failure, Failure> {
+pub(super) fn write_script(plan: &Plan, file: &Path, databases: &DatabaseArgs) -> Result<Failure, Failure> {
     let wrong = |why: &str| Failure::usage(format!("{why} Nothing was changed."));
     let (statement, script) = proposed_script(plan).ok_or_else(|| wrong("The plan proposes no script."))?;
     if plan.statements.iter().any(|it| without_secrets(&it.source.sql) != it.source.sql) {
@@ -55,10 +57,14 @@ pub(super) fn write_script(plan: &Plan, file: &Path) -> Result<Failure, Failure>
         return Err(wrong(&format!("`{}` exists already.", file.display())));
     }
     output::save(file, format!("{script}\n").as_bytes(), output::Readers::All)?;
-    let (name, source) = (file.display().to_string(), &statement.source);
-    let database = source.database.as_ref().map(|it| format!(" --database {}", shell_word(it))).unwrap_or_default();
-    let text = format!("`{name}` has the script that takes the place of {}. Nothing was changed.", source.file);
-    Ok(Failure::refused(text).next(format!("schema plan{database} {}", shell_word(&name))))
+    let (name, replaced) = (file.display().to_string(), &statement.source.file);
+    let text = format!("`{name}` has the statements that take the place of those of {replaced}. Nothing was changed.");
+    let mut refusal = Failure::refused(text);
+    if plan.read_as.iter().any(|it| it.file == *replaced && it.framework != Framework::Plain) {
+        refusal =
+            refusal.hint(format!("It lacks the comments and the other sections of {replaced}. Paste it in there."));
+    }
+    Ok(refusal.next(format!("schema plan{} {}", databases.as_typed(), shell_word(&name))))
 }
 
 #[cfg(test)]

@@ -45,6 +45,9 @@ pub struct Changeset {
 }
 
 impl Text {
+    /// The name of a text that holds one statement of a migration tool.
+    pub(crate) const OF_A_TOOL: &str = "statement";
+
     /// A text of which nothing was asked yet.
     pub fn new(name: impl Into<String>, bytes: impl Into<Vec<u8>>) -> Self {
         let (bytes, reading) = (Arc::new(bytes.into()), Reading::default());

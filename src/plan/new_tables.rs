@@ -57,7 +57,7 @@ impl NewTables {
         let tiny = TableFacts { rows: Some(TINY_ROWS), data_bytes: Some(TINY_ROWS << 10), ..TableFacts::default() };
         let sizes = BTreeMap::from([(TableName::new(name.database_or(database)?, &name.name.value), tiny)]);
         let situation = Situation { sizes: &sizes, ..Situation::new(&self.server_version, policy, "") };
-        let texts = [Text::new("statement", script)];
+        let texts = [Text::new(Text::OF_A_TOOL, script)];
         let analyzer =
             Analyzer { texts: &texts, way: Direction::Up, database, profile: &self.profile, programs: &[], made: None };
         let analyses =

@@ -261,7 +261,8 @@ fn verdict(plan: &Plan, findings: &[Finding], style: Style) -> String {
         [] => {
             let steps = plan.statements.len();
             let steps = if steps > all { format!(", sent as {steps}") } else { String::new() };
-            let verdict = match plan.statements.iter().any(|it| it.outlasts_any_limit(&plan.policy)) {
+            let limit = Some(plan.policy.max_stall.as_secs_f64());
+            let verdict = match plan.statements.iter().any(|it| it.estimate.stall_seconds > limit) {
                 true => style.warn(&format!("Runs over max_stall: {}{steps}.", count(all, "statement"))),
                 false => style.good(&format!("Can run: {}{steps}.", count(all, "statement"))),
             };
@@ -297,7 +298,7 @@ fn totals(plan: &Plan) -> String {
         None => "How long writes wait is unknown".to_owned(),
         Some(stall) if stall <= 0.0 => "Writes do not wait".to_owned(),
         Some(stall) if stall * worst > limit && !plan.statements.iter().any(is_slow_toi) => format!(
-            "Writes wait for {}, at worst {}. That exceeds max_stall, but no method swaps a table more quickly",
+            "Writes wait for {}, at worst {}. That can exceed max_stall, but no method swaps a table more quickly",
             seconds(stall),
             seconds(stall * worst)
         ),

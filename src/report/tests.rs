@@ -196,6 +196,7 @@ fn the_history_and_a_stop_at_80_columns() {
         partly_applied: false,
         reverts: None,
         reverted_by: Some("20261226-031500-91d0e7".into()),
+        not_reverted: Vec::new(),
         within: None,
         title: "ALTER TABLE shop.orders (2 statements), CREATE INDEX shop.orders, ALTER TABLE shop.customers".into(),
         holder: "ada@deploy (process 7)".into(),

@@ -11,6 +11,8 @@ pub struct Tally {
     pub methods: BTreeMap<String, usize>,
     /// The longest time for which the writes of the cluster have waited.
     pub longest_stall_seconds: f64,
+    /// For how long fences have rejected writes.
+    pub fenced_seconds: f64,
     /// The commits that were announced because they hold up those writes. Their stalls are estimated, not measured.
     pub large_commits: usize,
 }

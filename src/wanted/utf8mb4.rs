@@ -1,7 +1,7 @@
 //! The schema that `--to-utf8mb4` leads to: the present one, with each collation replaced by its like in utf8mb4.
 
 use super::{Declared, Schema};
-use crate::sql::{Dialect, ServerVersion, spliced, tokens};
+use crate::sql::{Dialect, ServerVersion, Token, spliced, tokens};
 use crate::verify::ObjectKind;
 
 /// The first release with a case-sensitive collation of utf8mb4 that is not binary.
@@ -15,22 +15,54 @@ pub(crate) fn in_utf8mb4(present: &Schema) -> Schema {
     present.iter().map(|(object, declared)| (object.clone(), converted(declared))).collect()
 }
 
-/// A definition as the server prints it, with utf8mb4 in the place of each other character set of text.
+/// A definition as the server prints it, with utf8mb4 in the place of each other character set of a column, table or database.
+/// A TEXT column gets the next larger type, as under CONVERT TO, so that it still holds as many characters.
 pub(crate) fn with_utf8mb4(sql: &str, dialect: Dialect) -> String {
-    let mut words = tokens(sql, dialect);
-    words.retain(|token| token.text(sql) != "=");
-    let edits = words.windows(3).filter_map(|three| {
-        let name = Some(three[2].text(sql)).filter(|name| *name != "binary")?;
-        let is_charset =
-            three[1].is_word(sql, "CHARSET") || three[0].is_word(sql, "CHARACTER") && three[1].is_word(sql, "SET");
-        let new = match is_charset {
-            true => "utf8mb4".to_owned(),
-            false if three[1].is_word(sql, "COLLATE") => format!("utf8mb4_{}", like_of(name, dialect.version)?),
-            false => return None,
+    let words = outside_expressions(sql, dialect);
+    let named = |words: &[Token]| words.array_windows().find_map(|three| named_charset(three, sql));
+    let of_table = words.iter().rposition(|token| token.is_word(sql, "CHARSET")).and_then(|at| named(&words[at - 1..]));
+    let widened = words.split(|token| token.is_punct(b',') || token.is_punct(b'(')).filter_map(|column| {
+        let [_, data_type, ..] = column else { return None };
+        let own = column.split(|token| token.is_punct(b')')).next().and_then(named);
+        let has_shorter_characters = !["utf8mb4", "utf16", "utf16le", "utf32", "binary"].contains(&own.or(of_table)?);
+        let larger = match data_type.text(sql) {
+            "tinytext" => "text",
+            "text" => "mediumtext",
+            "mediumtext" => "longtext",
+            _ => return None,
         };
-        Some((three[2].span.range(), new))
+        has_shorter_characters.then(|| (data_type.span.range(), larger.to_owned()))
     });
+    let converted = words.array_windows().filter_map(|three @ [_, word, name]| {
+        named_charset(three, sql).filter(|charset| *charset != "binary")?;
+        let new = match word.is_word(sql, "COLLATE") {
+            true => format!("utf8mb4_{}", like_of(name.text(sql), dialect.version)?),
+            false => "utf8mb4".to_owned(),
+        };
+        Some((name.span.range(), new))
+    });
+    let mut edits = Vec::from_iter(widened.chain(converted));
+    edits.sort_by_key(|(range, _)| range.start);
     spliced(sql, edits)
+}
+
+/// The tokens of a definition, without `=` and without what stands in parentheses within its list of columns.
+fn outside_expressions(sql: &str, dialect: Dialect) -> Vec<Token> {
+    let (mut words, mut depth) = (tokens(sql, dialect), 0);
+    words.retain(|token| {
+        depth += i32::from(token.is_punct(b'('));
+        let is_outside = depth < 2 && token.text(sql) != "=";
+        depth -= i32::from(token.is_punct(b')'));
+        is_outside
+    });
+    words
+}
+
+/// The character set, if the last of the tokens names one or a collation.
+fn named_charset<'s>([before, word, name]: &[Token; 3], sql: &'s str) -> Option<&'s str> {
+    let is_named =
+        word.is_any(sql, &["CHARSET", "COLLATE"]) || before.is_word(sql, "CHARACTER") && word.is_word(sql, "SET");
+    name.text(sql).split('_').next().filter(|_| is_named)
 }
 
 /// The end of the name of the collation of utf8mb4 that compares most like this one.
@@ -64,6 +96,21 @@ mod tests {
         ] {
             let converted = with_utf8mb4(&format!("a b {old}"), Dialect::new(ServerVersion::new(10, 11, 19)));
             assert_eq!(converted, format!("a b {new}"));
+        }
+    }
+
+    #[test]
+    fn a_text_holds_as_many_characters_and_an_expression_stays() {
+        let table = |columns: &str, charset: &str| format!("CREATE TABLE `t` ({columns}) DEFAULT CHARSET={charset}");
+        let computed = "`c` char(1) AS (convert(`a` using latin1) collate latin1_bin)";
+        for (old, charset, new) in [
+            ("`a` tinytext, `b` text", "latin1", "`a` text, `b` mediumtext"),
+            ("`a` text CHARACTER SET utf8mb4, `b` longtext", "latin1", "`a` text CHARACTER SET utf8mb4, `b` longtext"),
+            ("`a` text, `b` text COLLATE utf8mb3_bin", "utf8mb4", "`a` text, `b` mediumtext COLLATE utf8mb4_bin"),
+            (computed, "latin1", computed),
+        ] {
+            let converted = with_utf8mb4(&table(old, charset), Dialect::new(ServerVersion::new(10, 11, 19)));
+            assert_eq!(converted, table(new, "utf8mb4"));
         }
     }
 }

@@ -11,6 +11,8 @@ pub fn tests() -> Vec<Test> {
         test!(Full, a_deploy_is_held_and_reported),
         test!(Full, a_database_converts_to_utf8mb4),
         test!(Full, a_proposed_script_is_written_and_runs),
+        test!(Full, a_proposed_script_serves_all_tenants),
+        test!(Long, a_report_counts_rejected_writes),
         test!(Full, one_tenant_is_reverted),
         test!(Long, a_replaced_table_is_no_alarm),
     ]
@@ -34,11 +36,11 @@ async fn a_deploy_is_held_and_reported() -> Result<(), Error> {
     migrate.arg("--config").arg(config.path()).args(["migrate", "-q", "--yes", "--hold-before", "data-loss", "--"]);
     migrate.arg("/usr/bin/mariadb").arg(format!("--defaults-file={}", sandbox.app_cnf().display()));
     migrate.args(["-h{host}", "-P{port}", "shop", "-e", "ALTER TABLE t ADD added INT; ALTER TABLE t DROP old"]);
-    let mut deploy = migrate.spawn().unwrap();
+    let deploy = std::thread::spawn(move || migrate.status().unwrap());
     until("the deploy is held", async || schema(&sandbox, &["status"]).stdout.contains("Held before")).await;
     assert_eq!(value(&sandbox, "SELECT old FROM shop.t WHERE added IS NULL").await?, "7");
     schema_with(config.path(), &["resume", "--yes"]).expect_code(0);
-    assert!(deploy.wait().unwrap().success());
+    assert!(deploy.join().unwrap().success());
     let page = schema(&sandbox, &["report"]).expect_code(0);
     assert_says(&page, &["2 statements of the tool", "ADD added INT", "DROP old", "Longest stall"]);
     Ok(())
@@ -87,6 +89,35 @@ async fn a_proposed_script_is_written_and_runs() -> Result<(), Error> {
     Ok(())
 }
 
+async fn a_proposed_script_serves_all_tenants() -> Result<(), Error> {
+    let sandbox = shared().await;
+    for name in ["ws_a", "ws_b"] {
+        database(&sandbox, name).await;
+        let tables =
+            "CREATE TABLE p (id INT PRIMARY KEY); CREATE TABLE c (id INT PRIMARY KEY, p INT REFERENCES p (id))";
+        sandbox.nodes()[0].execute_in(name, tables).await?;
+    }
+    all_caught_up(&sandbox).await;
+    let folder = Folder::of(&[]);
+    let file = format!("{}/together.sql", folder.path());
+    let widen = ["plan", "--databases", "ws_*", "-e", "ALTER TABLE p MODIFY id BIGINT", "--write-script", &file];
+    let written = schema(&sandbox, &widen).expect_code(3);
+    assert!(written.next_command().contains("--databases 'ws_*'"), "{}", written.stderr);
+    assert!(!std::fs::read_to_string(&file).unwrap().contains("ws_"));
+    written.follow_next().expect_code(0);
+    Ok(())
+}
+
+async fn a_report_counts_rejected_writes() -> Result<(), Error> {
+    let sandbox = shared().await;
+    let rows = "INSERT INTO t SELECT seq, seq FROM seq_1_to_60000; ANALYZE TABLE t";
+    shop(&sandbox, &format!("CREATE TABLE t (id INT PRIMARY KEY, v BIGINT); {rows}")).await?;
+    let double = ["apply", "--yes", "--accept", "writes-rejected", "-e", "UPDATE t SET v = v * 2"];
+    in_shop(&sandbox, &double).expect_code(0);
+    assert_says(&schema(&sandbox, &["report"]).expect_code(0), &["Writes were rejected for"]);
+    Ok(())
+}
+
 async fn one_tenant_is_reverted() -> Result<(), Error> {
     let sandbox = shared().await;
     for name in ["rv_a", "rv_b", "rv_c"] {
@@ -107,6 +138,7 @@ async fn one_tenant_is_reverted() -> Result<(), Error> {
     revert(&[&run, "--database", "other"]).expect_code(2);
     revert(&["--database", "rv_b"]).expect_code(0);
     assert_eq!(changed().await, "rv_a,rv_c");
+    assert_says(&schema(&sandbox, &["history", &run]), &["partly reverted", "Not reverted in rv_a"]);
     assert_says(&revert(&[&run, "--database", "rv_b"]).expect_code(3), &["already"]);
     assert_says(&schema(&sandbox, &["apply", "-D", "rv_a", folder.path()]).expect_code(0), &["Nothing is pending"]);
     revert(&[&run]).expect_code(0);

@@ -70,7 +70,9 @@ async fn history(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     if args.format == Format::Human && runs.iter().any(RunRow::is_open) {
         output::note_open_run(&open_run(&connector, &settings).await);
     }
-    let mut reverts = reverts_by_run_id(&runs);
+    let done_reverts =
+        Vec::from_iter(runs.iter().filter(|it| it.state == RunState::Done && it.plan["reverts"].is_string()).cloned());
+    let reverts = reverts_by_run_id(&done_reverts);
     if let Some(whole) = named {
         let is_its_statement = |run: &RunRow| args.format == Format::Sql && run.plan[ENCLOSING_RUN_FIELD] == whole;
         runs.retain(|run| run.id == whole || is_its_statement(run));
@@ -84,7 +86,11 @@ async fn history(args: Args, global: &Global) -> Result<ExitCode, Failure> {
             continue;
         }
         let (run, _) = without_values(run.clone());
-        shown.push(past_run(&run, &results(&mut journal, &run).await?, reverts.remove(&run.id)));
+        shown.push(past_run(
+            &run,
+            &results(&mut journal, &run).await?,
+            reverts.get(run.id.as_str()).map_or(&[], Vec::as_slice),
+        ));
     }
     let statements = match &runs[..] {
         [run] if run.kind == RunKind::Migrate && args.format == Format::Human => {
@@ -105,15 +111,15 @@ async fn history(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     Ok(ExitCode::Done)
 }
 
-/// By the id of a run, the revert that has taken it back and was not reverted itself. `runs` has the newest first.
-fn reverts_by_run_id(runs: &[RunRow]) -> HashMap<String, String> {
-    let mut reverts = HashMap::new();
-    for run in runs.iter().filter(|run| run.state == RunState::Done) {
-        if let Some(reverted) = run.plan["reverts"].as_str()
-            && !reverts.contains_key(&run.id)
+/// By the id of a run, those of the finished `reverts` that take it back and were not reverted themselves. The newest come first.
+fn reverts_by_run_id(reverts: &[RunRow]) -> HashMap<&str, Vec<&RunRow>> {
+    let mut in_force = HashMap::<&str, Vec<&RunRow>>::new();
+    for revert in reverts {
+        if let Some(reverted) = revert.plan["reverts"].as_str()
+            && !in_force.contains_key(revert.id.as_str())
         {
-            reverts.insert(reverted.to_owned(), run.id.clone());
+            in_force.entry(reverted).or_default().push(revert);
         }
     }
-    reverts
+    in_force
 }

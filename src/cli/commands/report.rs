@@ -82,8 +82,8 @@ pub(crate) async fn story(connector: &Connector, settings: &Settings, run: Optio
         deployed.extend(tool_statements(&mut journal, &row.id).await?.iter().map(ToolStatement::for_page));
         for inner in journal.inner_runs(&row.id).await? {
             let parts = chunks_of(&mut journal, &inner.id, &Values::of(&inner.plan)).await?;
-            // Each statement has passed the same checks.
-            chunks.extend(parts.into_iter().map(|part| Chunk { checks: Vec::new(), ..part }));
+            // Each statement has passed the same checks, and no other process has taken over for it.
+            chunks.extend(parts.into_iter().map(|part| Chunk { checks: Vec::new(), by: String::new(), ..part }));
         }
     }
     let notes = if chunks.iter().all(|chunk| chunk.notes.is_empty()) {

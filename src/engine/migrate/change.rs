@@ -380,7 +380,7 @@ impl Migration<'_> {
         };
         let changes = plan.statements.iter().filter(|one| one.rows().is_none() && !keeps_engine(one));
         let tables: Vec<_> = changes.flat_map(|one| one.effect.names.clone()).collect();
-        let longest_stall = request.longest_stall.clone();
+        let stall_and_fences = request.stall_and_fences.clone();
         sink.tool_statement(&plan);
         let around = self.command.as_mut().map(|command| &mut command.writer);
         let ended = start(
@@ -402,7 +402,9 @@ impl Migration<'_> {
             self.halted = Some(format!("An earlier schema change of this command is not finished: {}", ending.text));
         }
         if let Some(command) = &mut self.command {
-            command.tally.note_stall(longest_stall.take().unwrap_or_default().as_secs_f64());
+            let (stall, fences) = stall_and_fences.take().unwrap_or_default();
+            command.tally.note_stall(stall.as_secs_f64());
+            command.tally.fenced_seconds += fences.as_secs_f64();
             command.note_run(plan, ending.outcome == Outcome::Done);
         }
         Ok(ending)

@@ -124,7 +124,7 @@ impl TableLocks {
             self.fence.lower(&watch.name).await;
         }
         if self.held.is_empty() {
-            std::mem::take(&mut self.fence).close().await;
+            self.fence.close().await;
         }
         if ended.is_empty() {
             return;

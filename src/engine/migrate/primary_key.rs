@@ -82,7 +82,7 @@ impl Migration<'_> {
         let request = Request {
             wanted,
             accepted: dropped.accepted.clone(),
-            ..Request::new(vec![Text::new("statement", sql)], database)
+            ..Request::new(vec![Text::new(Text::OF_A_TOOL, sql)], database)
         };
         self.roll_back((request, ToolRequest::default()), dropped.sent.clone(), endpoint, sink, signals).await
     }

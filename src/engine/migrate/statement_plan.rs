@@ -20,7 +20,7 @@ const QUICK_ROW_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The request for a statement in the tool's session.
 pub(super) fn request_for(session: &ToolSession, sql: &str) -> Request {
-    Request::new(vec![Text::new("statement", session.script(sql))], session.database.clone())
+    Request::new(vec![Text::new(Text::OF_A_TOOL, session.script(sql))], session.database.clone())
 }
 
 /// Plans the statement `id` with the consents given for it. With facts `carried` over from the statement before, it tries a quick

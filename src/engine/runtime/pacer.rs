@@ -286,12 +286,8 @@ pub(crate) async fn findings(
     let mut found = calendar(pacing)?.map_or_else(Vec::new, |calendar| forecast(&calendar, steps, Timestamp::now()));
     for hold in pacing.hold_before.iter().filter(|hold| !steps.iter().any(|step| step.holds.contains(hold))) {
         let saw = format!("The run would not wait at `--hold-before {}`: the plan has no such step.", hold.name());
-        found.push(Finding::new(
-            "hold",
-            Verdict::Failed,
-            saw,
-            "Leave that option out, or name a step that the plan has.",
-        ));
+        let advice = "Leave that option out, or name a step that the plan has.";
+        found.push(Finding { is_question: true, ..Finding::new("hold", Verdict::Failed, saw, advice) });
     }
     let Some(limit) = pacing.lag_limit(&Requests::default()) else { return Ok(found) };
     let asked = async {

@@ -44,7 +44,18 @@ async fn rewritten_file(session: &mut Session, file: &[&PlannedStatement]) -> Re
     }
     let (Some(&first), Some(&last), false) = (tied.first(), tied.last(), changes.is_empty()) else { return Ok(None) };
     let mut texts = Vec::from_iter(file.iter().map(|it| without_secrets(&it.source.sql).into_owned()));
-    let together = type_change_statements(session, &changes, &texts[first..=last]).await?;
+    let mut together = type_change_statements(session, &changes, &texts[first..=last]).await?;
+    // The script of one tenant must serve all.
+    if let Some(tenant) = &file[first].source.tenant
+        && file.iter().all(|it| it.source.database.as_ref() == Some(tenant))
+    {
+        let qualifier = format!("{}.`", quote_name(tenant));
+        for sql in together.iter_mut().filter(|sql| !texts.contains(sql)) {
+            *sql = ["TABLE ", "REFERENCES "]
+                .iter()
+                .fold(sql.clone(), |sql, word| sql.replacen(&format!("{word}{qualifier}"), &format!("{word}`"), 1));
+        }
+    }
     texts.splice(first..=last, together);
     Ok(Some(texts.join(";\n") + ";"))
 }

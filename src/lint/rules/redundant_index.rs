@@ -26,8 +26,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
             if drops_one_of(&file.units[at + 1..], unit, after, [needless, by]) {
                 continue;
             }
-            let how =
-                if needless.parts.len() == by.parts.len() { "has the same columns" } else { "begins with its columns" };
+            let how = if needless.parts == by.parts { "has the same columns" } else { "begins with its columns" };
             let message = format!(
                 "The index `{}` of {} is redundant: `{}` {how}. It costs space, and time in each write.",
                 needless.name,
@@ -47,6 +46,9 @@ fn covers(wide: &Key, narrow: &Key) -> bool {
             && wide.prefix.is_none_or(|wide| narrow.prefix.is_some_and(|narrow| narrow <= wide))
     };
     let is_plain = |key: &Key| key.is_ordered() && key.without_overlaps.is_none();
+    if narrow.kind == KeyType::Fulltext {
+        return (wide.kind, &wide.parts) == (narrow.kind, &narrow.parts);
+    }
     is_plain(wide)
         && is_plain(narrow)
         && match narrow.kind {

@@ -89,7 +89,7 @@ pub struct Finding {
     /// The one line that a plan prints without `-v`, for a warning that every plan on the cluster repeats.
     #[serde(skip)]
     pub brief: Option<String>,
-    /// The cluster is sound, and the advice names the `--accept` code that lets the run go on.
+    /// The cluster is sound, and the advice names the option or the `--accept` code that lets the run go on.
     #[serde(skip)]
     pub is_question: bool,
 }

@@ -41,8 +41,15 @@ impl Delays {
     /// Adds the waits to each statement's total.
     pub(crate) fn add_to(self, plan: &mut Plan, sizes: &BTreeMap<TableName, TableFacts>) {
         let time = ChunkTime::new(plan.policy.max_stall, self.round_trip).with_commit(self.commit + self.round_trip);
+        let fenced = Vec::from_iter(plan.statements.iter().flat_map(|statement| {
+            let fences = statement.watches.iter().filter(|watch| watch.rejects_ordinary_writes());
+            fences.map(|watch| watch.from..=statement.index)
+        }));
         for statement in &mut plan.statements {
-            let added = statement.estimate.chunk_seconds * (self.slowdown(statement.method(), time) - 1.0);
+            // Behind a fence the chunks are not throttled.
+            let throttle = self.throttle.filter(|_| !fenced.iter().any(|span| span.contains(&statement.index)));
+            let slowdown = Self { throttle, ..self }.slowdown(statement.method(), time);
+            let added = statement.estimate.chunk_seconds * (slowdown - 1.0);
             statement.estimate.total_seconds = statement.estimate.total_seconds.map(|total| total + added);
         }
         if let Some(window) = self.send_window {

@@ -93,7 +93,7 @@ pub(in crate::plan) fn add_cut_over_stalls(statements: &mut [PlannedStatement], 
 
 impl PlannedStatement {
     /// Whether its swap is expected to exceed `max_stall`. A lower limit than the default chooses methods, but no swap could keep it.
-    pub(crate) fn outlasts_any_limit(&self, policy: &Policy) -> bool {
+    fn outlasts_any_limit(&self, policy: &Policy) -> bool {
         let limit = policy.max_stall.max(Policy::default().max_stall).as_secs_f64();
         self.method().swaps() && self.estimate.stall_seconds.is_some_and(|stall| stall > limit)
     }

@@ -35,7 +35,7 @@ impl Facts<'_> {
             let mut facts = Vec::new();
             facts.extend(it.run.iter().map(|(outcome, _)| format!("{outcome} in {}", seconds(it.seconds))));
             if it.stall_seconds >= LEAST_STALL_SECONDS {
-                facts.push(format!("writes waited {}", seconds(it.stall_seconds)));
+                facts.push(format!("{} in TOI", seconds(it.stall_seconds)));
             }
             if it.fenced_seconds > 0.0 {
                 facts.push(format!("writes were rejected for {}", seconds(it.fenced_seconds)));

@@ -45,10 +45,13 @@ pub(super) fn tally_in_words(tally: &Tally) -> String {
     let mut methods = Vec::from_iter(&tally.methods);
     methods.sort_by_key(|(_, statements)| std::cmp::Reverse(**statements));
     let methods = Vec::from_iter(methods.iter().map(|(method, statements)| format!("{statements} {method}")));
-    let ran = match tally.statements() {
+    let mut ran = match tally.statements() {
         0 => "No schema change was completed.".to_owned(),
         all => format!("Completed {}: {}.", count(all, "statement"), methods.join(", ")),
     };
+    if tally.fenced_seconds > 0.0 {
+        ran.push_str(&format!(" Fences rejected writes for {} in all.", seconds(tally.fenced_seconds)));
+    }
     let stall = seconds(tally.longest_stall_seconds);
     match tally.large_commits {
         0 if tally.longest_stall_seconds <= 0.0 => ran,

@@ -27,6 +27,9 @@ pub struct PastRun {
     pub reverts: Option<String>,
     /// The id of the finished run that has taken this one back.
     pub reverted_by: Option<String>,
+    /// The tenants that its reverts have left out.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub not_reverted: Vec<String>,
     /// The id of the `migrate` command of which this run is one statement.
     pub within: Option<String>,
     pub title: String,
@@ -116,6 +119,9 @@ pub fn history(runs: &[PastRun], style: Style) -> String {
     let mut page = overview.render(style);
     if let [run] = runs {
         page.extend(run.reverted_by.iter().map(|other| format!("  Reverted by run {other}.\n")));
+        if !run.not_reverted.is_empty() {
+            let _ = writeln!(page, "  Not reverted in {}.", crate::text::first_few(&run.not_reverted));
+        }
         page.extend(run.within.iter().map(|command| format!("  One statement of the command {command}.\n")));
         for statement in &run.statements {
             let _ = writeln!(page, "  {}", statement.line());
@@ -135,7 +141,8 @@ pub fn history(runs: &[PastRun], style: Style) -> String {
 impl PastRun {
     fn outcome_word(&self) -> String {
         match self.reverted_by {
-            Some(_) => "reverted".to_owned(),
+            Some(_) if self.not_reverted.is_empty() => "reverted".to_owned(),
+            Some(_) => "partly reverted".to_owned(),
             // `rolled_back` would hide that earlier statements stay.
             None if self.partly_applied && !self.open => "partly applied".to_owned(),
             None => self.state.to_string(),

@@ -65,7 +65,7 @@ fn step_too_long_finding(calendar: &Calendar, step: &PacedStep, now: Timestamp) 
     );
     let advice = "Choose a longer window. `schema plan --calibrate` may narrow the estimate, and a copy (`--method shadow-table`) \
                   can wait between chunks.";
-    Finding::new(WINDOW_CHECK, Verdict::Failed, saw, advice)
+    Finding { is_question: true, ..Finding::new(WINDOW_CHECK, Verdict::Failed, saw, advice) }
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! The work between two checkpoints: what it is, how long it may take, and which holds stand before it.
 
 use super::Hold;
+use crate::migration::Text;
 use crate::plan::{Method, PassStep, Plan, PlannedStatement};
 use crate::run::action::Before;
 
@@ -159,6 +160,10 @@ fn worst_case_seconds(plan: &Plan, statements: &[&PlannedStatement]) -> f64 {
 
 fn statement_range_label(statements: &[&PlannedStatement]) -> String {
     match statements {
+        // Each statement of a migration tool is the first of its plan.
+        [only] if only.source.file == Text::OF_A_TOOL => {
+            only.table().map_or_else(|| "the tool's statement".to_owned(), |it| format!("the tool's change of {it}"))
+        }
         [first, .., last] => format!("statements {} to {}", first.index, last.index),
         _ => format!("statement {}", statements.first().map_or(0, |one| one.index)),
     }

@@ -90,6 +90,7 @@ impl<'a> Input<'a> {
         let (is_free, ()) =
             tokio::join!(engine::may_begin_or_overtake(connector, &mut self.settings), connector.log_in_ahead());
         self.pacing = self.args.run.pacing(&self.settings);
+        self.settings.pacing.throttle = self.pacing.throttle;
         match (is_free, &self.source) {
             (Ok(overtakes), _) => self.overtakes = overtakes,
             (Err(open), Source::Saved(_)) => return Err(open.into()),

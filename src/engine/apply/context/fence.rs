@@ -149,8 +149,9 @@ impl Fence {
     }
 
     /// Releases all fence locks by closing their sessions.
-    pub(crate) async fn close(self) {
-        for holder in self.holders.into_iter().flatten() {
+    pub(crate) async fn close(&mut self) {
+        let closed = Self { time_up: self.time_up(), ..Self::default() };
+        for holder in std::mem::replace(self, closed).holders.into_iter().flatten() {
             holder.session.close().await;
         }
     }

@@ -156,8 +156,8 @@ pub(crate) struct ToolRequest {
     pub(crate) values: Option<String>,
     /// Receives the result of the row change, to be passed on to the client's session.
     pub(crate) rows_left: Slot<RowsLeft>,
-    /// Receives the longest time for which a statement of the run has stopped writes.
-    pub(crate) longest_stall: Slot<Duration>,
+    /// Receives the longest time for which a statement of the run has stopped writes, and the time of its fences.
+    pub(crate) stall_and_fences: Slot<(Duration, Duration)>,
     /// The first warning of the row change.
     pub(crate) first_warning: Option<Warning>,
     /// What the client's earlier fills have stored.

@@ -160,7 +160,7 @@ async fn conclude(executor: Executor<'_>, machine: &Machine, facts: Facts, mut e
         "measured": cx.timings.measured,
         "rows_compared": rows_compared,
     });
-    cx.request.longest_stall.set(cx.nodes.sender.longest_stall.0);
+    cx.request.stall_and_fences.set((cx.nodes.sender.longest_stall.0, cx.watcher.fence.time_up()));
     let stall_overrun = stall_limit::overrun(&cx.nodes, cx.plan);
     if let Some(text) = &stall_overrun {
         summary["stall_overrun"] = json!(text);

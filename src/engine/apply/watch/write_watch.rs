@@ -240,7 +240,7 @@ async fn drop_watch(cx: &mut Context<'_>, watch: &Watch) -> Result<(), ClusterEr
 
 /// Lowers all fences. With `for_good` the run is over, so the watch triggers and their recorded keys are dropped too.
 pub(crate) async fn end(cx: &mut Context<'_>, for_good: bool) -> Result<(), ClusterError> {
-    std::mem::take(&mut cx.watcher.fence).close().await;
+    cx.watcher.fence.close().await;
     if !for_good {
         return Ok(());
     }

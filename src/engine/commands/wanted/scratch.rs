@@ -212,8 +212,12 @@ impl Scratch {
                 .await
                 .map(drop)?),
             None => Err(Failure::refused(format!(
-                "The {} `{name}` cannot be copied to a scratch database: {why}. Nothing was changed.",
+                "The server refuses the {} `{name}` in a scratch database: {why}. Nothing was changed.",
                 kind.word()
+            ))
+            .hint(format!(
+                "`--ignore {}` leaves it out. Change it by a statement of your own.",
+                crate::text::shell_word(name)
             ))),
         }
     }
