@@ -1,6 +1,6 @@
 //! What differs between releases of MariaDB. Code asks [`Quirk`], and compares no version itself.
 //!
-//! `docs/troubleshooting/server-bugs.md` and `docs/dev/server-differences.md` are generated from this table,
+//! `docs/troubleshooting/server-bugs.md` and `docs/reference/server-differences.md` are generated from this table,
 //! and from the bugs and rules of `ddl::knowledge`.
 
 mod entry;

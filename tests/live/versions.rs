@@ -75,7 +75,7 @@ async fn the_page_is_current() -> Result<(), Error> {
             page += &format!("{row} {} |\n", rule.source);
         }
     }
-    assert_ends_with("docs/dev/server-differences.md", &page);
+    assert_ends_with("docs/reference/server-differences.md", &page);
     Ok(())
 }
 
