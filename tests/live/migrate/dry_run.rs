@@ -216,8 +216,7 @@ async fn what_runs_alone_is_planned_alone() -> Result<(), Error> {
         &script(&sandbox, "dry_alone", sql),
     );
     let page = ran(dry_run).stdout;
-    for words in
-        ["`fk` is off for about", "[lint:rename-column]", "Longest stall: about", "from statement 4 on, until"]
+    for words in ["`fk` is off for about", "[lint:rename-column]", "Longest stall: about", "from statement 4 on, until"]
     {
         assert!(page.contains(words), "{words}: {page}");
     }

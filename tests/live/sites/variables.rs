@@ -28,7 +28,8 @@ async fn are_listed(node: &Node) -> Result<(), Error> {
     const NAMES: &str = "SELECT LOWER(IF(variable_name = 'wsrep_mode', enum_value_list, variable_name)) FROM \
         information_schema.system_variables WHERE variable_name REGEXP '^(wsrep_|replicate_|binlog_|thread_(pool|handling))' \
         AND variable_name NOT LIKE 'wsrep_provider_%'";
-    let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/reference/server-variables.md")).unwrap();
+    let page =
+        std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/reference/server-variables.md")).unwrap();
     let first_cells = page.lines().filter_map(|row| row.split('|').nth(1));
     let listed = BTreeSet::from_iter(first_cells.flat_map(|cell| cell.split('`')).map(str::to_lowercase));
     let shown: Vec<String> = node.connect().await?.query(NAMES).await.unwrap();

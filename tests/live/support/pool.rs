@@ -19,6 +19,19 @@ struct Cluster {
     sandbox: Scoped,
     /// What [`settings_and_accounts`] gave when the cluster was new.
     baseline: BTreeSet<String>,
+    tests_served: u32,
+}
+
+impl Cluster {
+    /// Whether it must make room. Servers and their files in memory grow with use, to about three times their first size, and
+    /// the linters that run beside the tests need 4 GB.
+    fn is_worn_out(&self) -> bool {
+        const LEAST_FREE_KB: u64 = 7 << 20;
+        let memory = std::fs::read_to_string("/proc/meminfo").unwrap_or_default();
+        let free =
+            memory.lines().find_map(|line| line.strip_prefix("MemAvailable:")?.split_whitespace().next()?.parse().ok());
+        self.tests_served >= 8 && free.is_some_and(|free: u64| free < LEAST_FREE_KB)
+    }
 }
 
 /// Clusters that are ready for the next test.
@@ -81,7 +94,7 @@ pub async fn unused() -> Shared {
     let config = std::fs::read_to_string(sandbox.schema_toml()).unwrap();
     std::fs::write(sandbox.schema_toml(), config.replace("settle = \"2s\"", "settle = \"300ms\"")).unwrap();
     let baseline = settings_and_accounts(&sandbox).await.unwrap();
-    Shared(Some(Cluster { sandbox, baseline }))
+    Shared(Some(Cluster { sandbox, baseline, tests_served: 0 }))
 }
 
 /// The clusters that the test on this thread has used. They are taken down when this is dropped, unless they were handed on.
@@ -96,7 +109,7 @@ impl Drop for UsedClusters {
 impl UsedClusters {
     /// Makes the clusters ready for the next test. The error says what this test has left changed.
     pub async fn hand_on(self) -> Result<(), String> {
-        for cluster in USED.take() {
+        for mut cluster in USED.take() {
             let now = match clear(&cluster.sandbox).await {
                 Ok(()) if has_zone_in_applier(&cluster.sandbox).await.unwrap_or(true) => continue,
                 Ok(()) => settings_and_accounts(&cluster.sandbox).await,
@@ -112,7 +125,10 @@ impl UsedClusters {
                     (cluster.baseline.difference(&now).collect(), now.difference(&cluster.baseline).collect());
                 return Err(format!("The test has left its cluster changed.\nBefore: {gone:#?}\nNow: {new:#?}"));
             }
-            lock(&IDLE).push_back(cluster);
+            cluster.tests_served += 1;
+            if !cluster.is_worn_out() {
+                lock(&IDLE).push_back(cluster);
+            }
         }
         Ok(())
     }
