@@ -12,6 +12,7 @@ use crate::ddl::ServerProfile;
 use crate::ddl::model::{Catalog, ColumnId};
 use crate::engine::runtime::away;
 use crate::failure::Failure;
+use crate::plan::GUARD_PREFIX;
 use crate::plan::facts::TableName;
 use crate::sql::Dialect;
 use crate::usage::{Blind, Counter, Finder, Holder, Log, Program, QuerySource, Seen, Thing, Usage, Use, Wanted, lower};
@@ -320,7 +321,9 @@ async fn read_node_digests(session: &mut Session, names: &[String]) -> Result<Op
     let seen = rows
         .iter()
         .map(|row| Ok(Seen { database: row.get(0)?, text: row.get(1)?, count: row.get(2)?, last: row.get(3)? }));
-    let seen: Vec<Seen> = seen.collect::<Result<_, ClusterError>>()?;
+    let mut seen: Vec<Seen> = seen.collect::<Result<_, ClusterError>>()?;
+    // The triggers of earlier runs and rehearsals are no queries of clients.
+    seen.retain(|query| !query.text.contains(GUARD_PREFIX));
     Ok(Some(OfNode { place: QuerySource { source: String::new(), queries, since }, cut, has_overflowed, seen }))
 }
 

@@ -1,7 +1,7 @@
 //! The schema that `--to-utf8mb4` leads to: the present one, with each collation replaced by its like in utf8mb4.
 
 use super::{Declared, Schema};
-use crate::sql::{Dialect, ServerVersion, Token, spliced, tokens};
+use crate::sql::{Dialect, ServerVersion, Token, TokenKind, spliced, tokens};
 use crate::verify::ObjectKind;
 
 /// The first release with a case-sensitive collation of utf8mb4 that is not binary.
@@ -18,7 +18,7 @@ pub(crate) fn in_utf8mb4(present: &Schema) -> Schema {
 /// A definition as the server prints it, with utf8mb4 in the place of each other character set of a column, table or database.
 /// A TEXT column gets the next larger type, as under CONVERT TO, so that it still holds as many characters.
 pub(crate) fn with_utf8mb4(sql: &str, dialect: Dialect) -> String {
-    let words = outside_expressions(sql, dialect);
+    let (words, mut expressions) = words_and_expressions(sql, dialect);
     let named = |words: &[Token]| words.array_windows().find_map(|three| named_charset(three, sql));
     let of_table = words.iter().rposition(|token| token.is_word(sql, "CHARSET")).and_then(|at| named(&words[at - 1..]));
     let widened = words.split(|token| token.is_punct(b',') || token.is_punct(b'(')).filter_map(|column| {
@@ -33,29 +33,36 @@ pub(crate) fn with_utf8mb4(sql: &str, dialect: Dialect) -> String {
         };
         has_shorter_characters.then(|| (data_type.span.range(), larger.to_owned()))
     });
-    let converted = words.array_windows().filter_map(|three @ [_, word, name]| {
-        named_charset(three, sql).filter(|charset| *charset != "binary")?;
-        let new = match word.is_word(sql, "COLLATE") {
-            true => format!("utf8mb4_{}", like_of(name.text(sql), dialect.version)?),
-            false => "utf8mb4".to_owned(),
-        };
-        Some((name.span.range(), new))
-    });
+    // A COLLATE in an expression follows its column, unless the expression chooses a character set itself.
+    let chooses = |token: &Token| {
+        token.is_any(sql, &["USING", "CHARSET"]) || token.kind == TokenKind::Word && token.text(sql).starts_with('_')
+    };
+    expressions.retain(|expression| !expression.iter().any(chooses));
+    let converted =
+        expressions.iter().chain([&words]).flat_map(|it| it.array_windows()).filter_map(|three @ [_, word, name]| {
+            named_charset(three, sql).filter(|charset| *charset != "binary")?;
+            let new = match word.is_word(sql, "COLLATE") {
+                true => format!("utf8mb4_{}", like_of(name.text(sql), dialect.version)?),
+                false => "utf8mb4".to_owned(),
+            };
+            Some((name.span.range(), new))
+        });
     let mut edits = Vec::from_iter(widened.chain(converted));
     edits.sort_by_key(|(range, _)| range.start);
     spliced(sql, edits)
 }
 
-/// The tokens of a definition, without `=` and without what stands in parentheses within its list of columns.
-fn outside_expressions(sql: &str, dialect: Dialect) -> Vec<Token> {
-    let (mut words, mut depth) = (tokens(sql, dialect), 0);
-    words.retain(|token| {
-        depth += i32::from(token.is_punct(b'('));
-        let is_outside = depth < 2 && token.text(sql) != "=";
-        depth -= i32::from(token.is_punct(b')'));
-        is_outside
-    });
-    words
+/// The tokens of a definition without `=`. Those in parentheses within its list of columns stand apart.
+fn words_and_expressions(sql: &str, dialect: Dialect) -> (Vec<Token>, Vec<Vec<Token>>) {
+    let (mut words, mut expressions, mut depth) = (Vec::new(), Vec::<Vec<Token>>::new(), 0);
+    for token in tokens(sql, dialect).into_iter().filter(|token| token.text(sql) != "=") {
+        let (opens, closes) = (token.is_punct(b'('), token.is_punct(b')'));
+        depth += i32::from(opens);
+        expressions.extend((opens && depth == 2).then(Vec::new));
+        expressions.last_mut().filter(|_| depth >= 2).unwrap_or(&mut words).push(token);
+        depth -= i32::from(closes);
+    }
+    (words, expressions)
 }
 
 /// The character set, if the last of the tokens names one or a collation.
@@ -100,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_holds_as_many_characters_and_an_expression_stays() {
+    fn a_text_holds_as_many_characters_and_an_expression_keeps_its_sense() {
         let table = |columns: &str, charset: &str| format!("CREATE TABLE `t` ({columns}) DEFAULT CHARSET={charset}");
         let computed = "`c` char(1) AS (convert(`a` using latin1) collate latin1_bin)";
         for (old, charset, new) in [
@@ -108,6 +115,7 @@ mod tests {
             ("`a` text CHARACTER SET utf8mb4, `b` longtext", "latin1", "`a` text CHARACTER SET utf8mb4, `b` longtext"),
             ("`a` text, `b` text COLLATE utf8mb3_bin", "utf8mb4", "`a` text, `b` mediumtext COLLATE utf8mb4_bin"),
             (computed, "latin1", computed),
+            ("`c` int AS (`a` collate latin1_bin)", "latin1", "`c` int AS (`a` collate utf8mb4_bin)"),
         ] {
             let converted = with_utf8mb4(&table(old, charset), Dialect::new(ServerVersion::new(10, 11, 19)));
             assert_eq!(converted, table(new, "utf8mb4"));

@@ -10,6 +10,7 @@ pub fn tests() -> Vec<Test> {
     vec![
         test!(Full, a_deploy_is_held_and_reported),
         test!(Full, a_database_converts_to_utf8mb4),
+        test!(Full, a_conversion_keeps_the_index_of_a_foreign_key_for_its_revert),
         test!(Full, a_proposed_script_is_written_and_runs),
         test!(Full, a_proposed_script_serves_all_tenants),
         test!(Long, a_report_counts_rejected_writes),
@@ -70,6 +71,20 @@ async fn a_database_converts_to_utf8mb4() -> Result<(), Error> {
     assert_eq!(value(&sandbox, rest).await?, "C3A4 E4 utf8mb4");
     let again = in_shop(&sandbox, &["apply", "--to-utf8mb4"]).expect_code(0);
     assert!(!again.stdout.contains("Done"), "{}", again.stdout);
+    Ok(())
+}
+
+async fn a_conversion_keeps_the_index_of_a_foreign_key_for_its_revert() -> Result<(), Error> {
+    const TABLES: &str = "ALTER DATABASE shop CHARACTER SET latin1; CREATE TABLE p (code CHAR(2) PRIMARY KEY);
+        CREATE TABLE c (id INT PRIMARY KEY, c CHAR(2), FOREIGN KEY (c) REFERENCES p (code))";
+    let sandbox = shared().await;
+    shop(&sandbox, TABLES).await?;
+    in_shop(&sandbox, &["apply", "--yes", "--to-utf8mb4"]).expect_code(0);
+    schema(&sandbox, &["revert", "--yes", "--accept", "partial-revert"]).expect_code(0);
+    let indexed = "SELECT CONCAT(index_name, ' ', character_set_name) FROM information_schema.statistics JOIN \
+                   information_schema.columns USING (table_schema, table_name, column_name) WHERE table_schema = 'shop' AND \
+                   column_name = 'c'";
+    assert_eq!(value(&sandbox, indexed).await?, "c latin1");
     Ok(())
 }
 

@@ -18,6 +18,7 @@ pub fn tests() -> Vec<Test> {
     vec![
         test!(Quick, what_fails_afterwards_was_named),
         test!(Quick, a_query_of_a_view_uses_the_table_under_it),
+        test!(Full, the_trigger_of_a_run_is_no_query),
         test!(Long, queries_of_a_framework_are_found),
     ]
 }
@@ -218,6 +219,23 @@ async fn a_query_of_a_view_uses_the_table_under_it() -> Result<(), Error> {
     let answer: Value = serde_json::from_str(&ran.stdout).unwrap();
     let through: Vec<&Value> = answer["queries"].as_array().unwrap().iter().map(|query| &query["through"]).collect();
     assert_eq!(through, ["uses.v"], "{answer}");
+    Ok(())
+}
+
+async fn the_trigger_of_a_run_is_no_query() -> Result<(), Error> {
+    let sandbox = shared().await;
+    database(&sandbox, "uses").await;
+    for sql in [
+        "truncate performance_schema.events_statements_summary_by_digest",
+        "create table t (id int primary key, a int)",
+        "create trigger galera_schema_guard_m1 after delete on t for each row update t set a = 1",
+        "drop trigger galera_schema_guard_m1",
+        "select a from t",
+    ] {
+        sandbox.nodes()[0].execute_in("uses", sql).await?;
+    }
+    let found = schema(&sandbox, &["uses", "uses.t.a"]).stdout;
+    assert!(found.contains("SELECT") && !found.contains("galera_schema_guard"), "{found}");
     Ok(())
 }
 

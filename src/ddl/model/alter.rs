@@ -462,7 +462,8 @@ impl<'a> Alteration<'a> {
                 Operation::RenameKey { if_exists, from, to } => {
                     let id = self.before.key(&from.value).map(|key| key.id);
                     match self.table.keys.iter_mut().find(|key| Some(key.id) == id) {
-                        Some(key) => key.name.clone_from(&to.value),
+                        // The server no longer drops a key that it has made, once somebody has named it (measured).
+                        Some(key) => (key.name, key.generated_for_fk) = (to.value.clone(), false),
                         None if *if_exists => {}
                         // It went with its column, and not by its own name (measured).
                         None if id.is_some() && !operations.iter().any(|other| drops_key(other, &from.value)) => {}

@@ -39,7 +39,7 @@ fn likeness(change: &Change<'_>, old: &Key, new: &Key) -> Likeness {
         && (change.before.is_clustered_by(old) == change.after.is_clustered_by(new) || old.parts.iter().any(doubtful))
         && old.parts.len() == new.parts.len()
         && old.long_hash == new.long_hash
-        && old.generated_for_fk == new.generated_for_fk
+        && (old.generated_for_fk == new.generated_for_fk || old.id == new.id)
         && old.without_overlaps == new.without_overlaps
         && old.parser == new.parser
         && old.key_block_size.unwrap_or(0) == new.key_block_size.unwrap_or(0)
