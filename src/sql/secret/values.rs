@@ -117,8 +117,9 @@ impl Values {
                 let is_one_of = |verbs: &[&str]| verbs.iter().any(|verb| *verb == word || verb.to_lowercase() == word);
                 let may_begin =
                     before.is_empty() || ["`", "\n", ": ", "  ", "; "].iter().any(|it| before.ends_with(it));
-                is_in_statement =
-                    (is_in_statement || may_begin && is_one_of(VALUE_VERBS)) && !is_one_of(DEFINITION_VERBS);
+                // A setting is no value, and advice such as that on a hang must stay whole.
+                let begins = may_begin && is_one_of(VALUE_VERBS) && !rest.starts_with("SET GLOBAL ");
+                is_in_statement = (is_in_statement || begins) && !is_one_of(DEFINITION_VERBS);
                 if let Some(digits) = word.strip_prefix("0x").filter(|it| self.hides(it, false, is_in_statement)) {
                     places.push((at..at + 2 + digits.len(), "'***'"));
                 }
@@ -357,5 +358,12 @@ mod tests {
             assert_eq!(values.masked_message(message), expected);
             assert_eq!(values.masked_message(expected), expected);
         }
+    }
+
+    #[test]
+    fn advice_to_change_a_setting_stays_whole() {
+        let advice =
+            "When n1 reports non-Primary, run `SET GLOBAL wsrep_provider_options = 'pc.bootstrap=YES'` on n1 only.";
+        assert_eq!(Values::default().masked_message(advice), advice);
     }
 }
