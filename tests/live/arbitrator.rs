@@ -14,7 +14,7 @@ use crate::support::{Test, schema_with, until_status};
 
 /// The tests of this area.
 pub fn tests() -> Vec<Test> {
-    vec![test!(Full, two_nodes_roll_only_while_it_is_there)]
+    vec![test!(Long, two_nodes_roll_only_while_it_is_there)]
 }
 
 /// Ends when it is dropped.

@@ -10,14 +10,14 @@ use crate::support::{Ran, Test, all_caught_up, schema, shared};
 
 pub fn tests() -> Vec<Test> {
     vec![
-        test!(Full, long_rows_are_divided),
+        test!(Long, long_rows_are_divided),
         test!(Full, only_the_rows_that_an_index_finds_are_locked),
         test!(Long, a_constant_is_tried_once),
         test!(Full, a_purge_is_cut_by_the_children_that_it_reaches),
         test!(Full, a_locked_one_is_postponed),
-        test!(Full, in_flight_are_killed_at_some_steps),
+        test!(Long, in_flight_are_killed_at_some_steps),
         test!(Long, in_flight_are_killed_at_every_step),
-        test!(Full, the_report_has_the_stall_and_the_whole_copy),
+        test!(Long, the_report_has_the_stall_and_the_whole_copy),
     ]
 }
 

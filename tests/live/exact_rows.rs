@@ -24,9 +24,9 @@ pub fn tests() -> Vec<Test> {
         test!(Quick, archiving_leaves_each_row_in_one_table),
         test!(Full, a_condition_that_is_always_true_is_none),
         test!(Full, a_new_table_is_a_picture_of_one_instant),
-        test!(Full, a_fill_leaves_a_clients_value_alone_whatever_the_default),
+        test!(Long, a_fill_leaves_a_clients_value_alone_whatever_the_default),
         test!(Full, a_fill_reaches_the_rows_that_clients_move),
-        test!(Full, fills_that_divide_the_rows_leave_none_out),
+        test!(Long, fills_that_divide_the_rows_leave_none_out),
         test!(Full, a_cleared_value_is_a_clients),
         test!(Full, a_file_that_is_corrected_after_an_abort_asks_before_its_source_goes),
     ]

@@ -24,7 +24,7 @@ use crate::support::{PATIENCE, Test, all_caught_up, database, program, schema_wi
 /// The tests of this area.
 pub fn tests() -> Vec<Test> {
     vec![
-        test!(Full, the_node_under_ddl_is_killed),
+        test!(Long, the_node_under_ddl_is_killed),
         test!(Long, another_node_is_killed),
         test!(Long, stopped_while_another_node_is_down),
         test!(Long, a_full_state_transfer_during_the_roll),

@@ -27,7 +27,7 @@ pub fn tests() -> Vec<Test> {
         test!(Full, a_named_file_that_has_run_is_named),
         test!(Full, an_aborted_run_records_what_stays),
         test!(Long, killed_at_twenty_moments),
-        test!(Full, tenants_share_the_drains),
+        test!(Long, tenants_share_the_drains),
         test!(Quick, each_tenant_has_a_session_of_its_own),
     ]
 }

@@ -19,14 +19,14 @@ pub fn tests() -> Vec<Test> {
     vec![
         test!(Quick, a_wider_number_on_some_nodes),
         test!(Full, each_condition_is_kept),
-        test!(Full, no_duplicate_comes_from_two_nodes),
+        test!(Long, no_duplicate_comes_from_two_nodes),
         test!(Full, no_row_loses_its_parent),
         test!(Full, upserts_and_ignore_pass),
         test!(Quick, no_guard_takes_the_first_member_from_an_enum),
         test!(Full, deletes_cascade_on_every_node),
         test!(Full, a_wider_primary_key_loses_no_update),
         test!(Quick, a_column_that_only_some_nodes_have),
-        test!(Full, a_killed_run_leaves_no_trigger),
+        test!(Long, a_killed_run_leaves_no_trigger),
     ]
 }
 

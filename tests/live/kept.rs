@@ -14,7 +14,7 @@ use crate::support::{Test, database, schema, schema_with, shared, until};
 pub fn tests() -> Vec<Test> {
     vec![
         test!(Quick, comes_back_with_its_data),
-        test!(Full, comes_back_as_it_was_defined),
+        test!(Long, comes_back_as_it_was_defined),
         test!(Quick, is_dropped_where_it_cannot_be_kept),
         test!(Quick, leaves_the_indexes_and_checks_of_a_drop),
         test!(Full, is_removed_when_its_time_is_over),

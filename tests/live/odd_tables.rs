@@ -16,7 +16,7 @@ pub fn tests() -> Vec<Test> {
         test!(Full, partitions_that_the_server_adds_are_no_difference),
         test!(Long, compressed_values_are_weighed_unpacked),
         test!(Long, a_plan_may_be_larger_than_a_packet),
-        test!(Full, a_conversion_with_a_new_key_is_advised_in_two_statements),
+        test!(Long, a_conversion_with_a_new_key_is_advised_in_two_statements),
     ]
 }
 

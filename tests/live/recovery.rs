@@ -99,7 +99,9 @@ async fn a_file_is_broken_at_each_statement_and_mended() -> Result<(), Error> {
             }
             let text = statements.join(";\n");
             let path = folder.write((if by_name { "named.sql" } else { "V1__ten.sql" }, &text));
-            let ran = in_shop(&sandbox, &["apply", ALL_NEW, if by_name { &path } else { folder.path() }]);
+            // No client writes between an aborted run and the next.
+            let given = if by_name { &path } else { folder.path() };
+            let ran = in_shop(&sandbox, &["apply", ALL_NEW, "--accept=copied-meanwhile", given]);
             let expected: &[i32] = if broken == TEN.len() { &[0] } else { &[5, 6] };
             assert!(expected.contains(&ran.code), "broken at {broken}: {}{}", ran.stdout, ran.stderr);
         }

@@ -112,7 +112,7 @@ const CASES: &[(&str, Given, &str, Way)] = &[
     ("reserved-word", Usual, "-e ALTER TABLE t ADD rows INT", Write("ALTER TABLE t ADD `rows` INT")),
     ("not-in-version", Usual, "-e ALTER TABLE t ADD c VECTOR(3)", Write("ALTER TABLE t ADD c BLOB")),
     ("sequence-cache", Usual, "-e CREATE SEQUENCE s", Write("CREATE SEQUENCE s INCREMENT BY 0")),
-    ("several-statements", Usual, "-e ALTER TABLE t ADD c INT /*!99997 , ADD d INT */",
+    ("several-statements", Usual, "-e ALTER TABLE t /*!99997 ADD c INT, */ ADD d INT",
         Write("ALTER TABLE t ADD c INT, ADD d INT")),
     ("nodes-hold-other-rows", OnSecondNode("SET wsrep_on = OFF; INSERT INTO shop.own VALUES (2)"),
         "-e ALTER TABLE own ENGINE=InnoDB", Repair("TRUNCATE own")),

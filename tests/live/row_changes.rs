@@ -18,7 +18,7 @@ pub fn tests() -> Vec<Test> {
         test!(Quick, conditions_are_read_as_the_server_reads_them),
         test!(Full, each_table_of_a_delete_is_counted),
         test!(Full, the_rows_that_match_are_weighed),
-        test!(Full, a_wrong_estimate_does_not_pass_the_limit),
+        test!(Long, a_wrong_estimate_does_not_pass_the_limit),
         test!(Full, clients_of_another_table_leave_a_statement_atomic),
         test!(Full, a_withheld_text_is_read_from_its_file),
     ]

@@ -158,8 +158,8 @@ async fn clients_that_write_meanwhile_lose_nothing() -> Result<(), String> {
     let plan = |sql: &str| schema(&sandbox, &["plan", "-v", "--database", "rows_meanwhile", "-e", sql]);
     let replayed = plan(split).expect_code(0);
     assert!(replayed.stdout.contains("backfill-replayed"), "{}", replayed.stdout);
-    let refused = plan(&split.replace("id INT PRIMARY KEY", "id INT")).expect_code(1);
-    assert!(refused.stdout.contains("--accept copied-meanwhile"), "{}", refused.stdout);
+    let fenced = plan(&split.replace("id INT PRIMARY KEY", "id INT")).stdout;
+    assert!(fenced.contains("[writes-fenced]") && !fenced.contains("backfill-replayed"), "{fenced}");
     Ok(())
 }
 

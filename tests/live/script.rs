@@ -41,10 +41,10 @@ async fn tables(sandbox: &Sandbox) -> Result<(), Error> {
     Ok(())
 }
 
-/// Whether a statement is DDL or sets a global, and is not for the journal, a rehearsal or this test.
+/// Whether a statement is DDL or sets a global, and is not for the journal, a rehearsal, a look at stopwords or this test.
 fn counts(sql: &str) -> bool {
     let verbs = ["ALTER", "CREATE", "DROP", "RENAME", "TRUNCATE", "BEGIN NOT ATOMIC", "/*M!", "SET GLOBAL"];
-    let others = ["galera_schema_twin_", "no_change", "general_log", "TEMPORARY"];
+    let others = ["galera_schema_twin_", "no_change", "general_log", "TEMPORARY", "innodb_ft_aux_table"];
     let first_name = sql.split('`').nth(1);
     (verbs.iter().any(|verb| sql.starts_with(verb)) || sql.contains("FOR ANALYZE"))
         && !others.iter().any(|word| sql.contains(word))
@@ -70,7 +70,7 @@ async fn compare(sandbox: &Sandbox, config: &Path, method: &str, sql: &str) -> R
     let accepted = match method {
         "toi" => "write-stall",
         "rsu" => "conversion-window",
-        _ => "data-loss",
+        _ => "data-loss,values-change",
     };
     let request = ["--database", "script", "--method", method, "--accept", accepted, "-e", sql];
     let printed = schema_with(config, &[&["plan", "--format", "sql"], &request[..]].concat()).expect_code(0).stdout;

@@ -43,7 +43,7 @@ pub fn tests() -> Vec<Test> {
         test!(Long, one_node::its_restart_is_foreseen),
         test!(Long, one_node::a_cluster_of_its_own_gets_no_clients),
         test!(Long, one_node::only_a_change_that_was_not_shown_stops_it).needs(TWO_RELEASES),
-        test!(Full, under_load_and_back).needs(TWO_RELEASES),
+        test!(Long, under_load_and_back).needs(TWO_RELEASES),
         test!(Long, faults_leave_the_others_in_service).needs(TWO_RELEASES),
         test!(Long, killed_at_every_step).needs(TWO_RELEASES),
         test!(Long, a_full_transfer_is_announced).needs(TWO_RELEASES),

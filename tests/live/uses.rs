@@ -223,10 +223,12 @@ async fn a_query_of_a_view_uses_the_table_under_it() -> Result<(), Error> {
 }
 
 async fn the_trigger_of_a_run_is_no_query() -> Result<(), Error> {
-    let sandbox = shared().await;
+    let extra_my_cnf = "performance_schema = ON\n".to_owned();
+    let sandbox =
+        Scoped::up("uses", &Options { nodes: 1, server_dir: other_server(), extra_my_cnf, ..Options::default() })
+            .await?;
     database(&sandbox, "uses").await;
     for sql in [
-        "truncate performance_schema.events_statements_summary_by_digest",
         "create table t (id int primary key, a int)",
         "create trigger galera_schema_guard_m1 after delete on t for each row update t set a = 1",
         "drop trigger galera_schema_guard_m1",

@@ -21,7 +21,7 @@ pub fn tests() -> Vec<Test> {
     vec![
         test!(Offline, the_page_is_current),
         test!(Offline, answers_change_at_the_borders),
-        test!(Full, purge_is_paused_during_toi),
+        test!(Long, purge_is_paused_during_toi),
         test!(Long, a_stopped_purge_is_found),
         test!(Full, status_names_the_holder_of_a_row),
         test!(Long, status_does_not_wait_for_a_mute_node),

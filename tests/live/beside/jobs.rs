@@ -27,7 +27,7 @@ pub fn tests() -> Vec<Test> {
         test!(Full, writes_are_mirrored_beside_a_new_json_column),
         test!(Full, triggers_ask_where_clients_draw_insert_ids),
         test!(Full, what_the_servers_cannot_show_is_asked_once),
-        test!(Full, a_node_that_cannot_be_drained_rules_the_roll_out),
+        test!(Long, a_node_that_cannot_be_drained_rules_the_roll_out),
     ]
 }
 

@@ -24,7 +24,7 @@ pub fn tests() -> Vec<Test> {
     vec![
         test!(Long, outlives_a_dozen_drawn_changes),
         test!(Search, outlives_a_hundred_drawn_changes).within(Duration::from_secs(900)),
-        test!(Full, keeps_its_relay_log_and_outlives_a_stop_that_still_waits),
+        test!(Long, keeps_its_relay_log_and_outlives_a_stop_that_still_waits),
         test!(Long, a_stop_may_take_longer_than_a_query).within(Duration::from_secs(400)),
         test!(Full, stays_stopped_after_a_failover),
         test!(Full, is_started_again_after_a_kill_and_never_ends_silently),

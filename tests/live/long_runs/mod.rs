@@ -25,7 +25,7 @@ pub fn tests() -> Vec<Test> {
     let own = vec![
         test!(Long, a_roll_waits_for_its_holds_and_its_window),
         test!(Quick, a_paused_roll_finishes_its_node_and_is_aborted),
-        test!(Full, a_row_change_is_paused_killed_and_resumed_detached),
+        test!(Long, a_row_change_is_paused_killed_and_resumed_detached),
         test!(Long, a_copy_is_paused_and_held_before_its_swap),
         test!(Full, a_lost_terminal_kills_no_statement),
         test!(Quick, a_roll_waits_for_a_replica),

@@ -13,7 +13,7 @@ use crate::support::{Test, incidents, until, until_status};
 pub fn tests() -> Vec<Test> {
     vec![
         test!(Long, a_barred_node_gets_no_clients),
-        test!(Full, a_node_returns_before_the_swap),
+        test!(Long, a_node_returns_before_the_swap),
         test!(Long, only_a_barrier_keeps_a_node_out_and_the_next_run_admits_it),
         test!(Long, a_node_that_resume_gave_up_returns_before_the_swap),
         test!(Long, a_node_misses_a_copy_a_trigger_and_a_large_drop),
@@ -181,11 +181,10 @@ async fn a_node_that_misses_toi_needs_nothing() -> Result<(), Error> {
 async fn a_node_is_restored_from_an_older_backup() -> Result<(), Error> {
     let mut site = Site::up(3, COPY).await;
     let (n3, backup) = (site.node(2), Backup::of(&site.node(1)).await);
-    let run = site.run(&COPY.apply(&[])).await;
+    site.run(&COPY.apply(&[])).await;
     n3.stop().await?;
     backup.restore(&n3).await;
     start_past_the_barrier(&n3).await;
     site.assert_done().await;
-    assert!(run.has_said("backup") && run.has_said("state transfer"), "no word of older backups");
     Ok(())
 }

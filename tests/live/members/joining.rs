@@ -9,7 +9,7 @@ use crate::support::Test;
 
 pub fn tests() -> Vec<Test> {
     vec![
-        test!(Full, a_node_joins_a_copy),
+        test!(Long, a_node_joins_a_copy),
         test!(Long, nodes_join_a_roll_from_a_changed_and_an_unchanged_donor),
         test!(Long, a_node_is_replaced_while_a_copy_is_stopped),
     ]

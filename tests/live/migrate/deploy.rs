@@ -17,7 +17,7 @@ pub fn tests() -> Vec<Test> {
         test!(Quick, a_deploy_has_one_log_and_one_entry),
         test!(Quick, the_tool_is_no_client_that_bypasses_the_balancer),
         test!(Quick, a_cancelled_deploy_goes_on_at_its_next_start),
-        test!(Full, after_a_restore_the_first_start_says_how_to_go_on),
+        test!(Long, after_a_restore_the_first_start_says_how_to_go_on),
     ]
 }
 

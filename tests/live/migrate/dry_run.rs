@@ -18,7 +18,7 @@ pub fn tests() -> Vec<Test> {
         test!(Quick, a_size_goes_through_renames_and_fills),
         test!(Quick, what_runs_alone_is_planned_alone),
         test!(Quick, the_care_for_a_source_is_foreseen),
-        test!(Full, a_transaction_and_a_loop_have_their_real_size),
+        test!(Long, a_transaction_and_a_loop_have_their_real_size),
         test!(Full, a_retry_after_a_rollback_is_no_question),
         test!(Full, what_only_the_sample_lacks_refuses_nothing),
     ];

@@ -580,7 +580,7 @@ async fn a_change_of_rows_that_loses_against_clients_goes_on() -> Result<(), Err
     sandbox.nodes()[0].execute_in("hot", made).await?;
     all_caught_up(&sandbox).await;
     for (sql, code, total) in [
-        // Large, and in parts from the beginning.
+        // Large, and whole, so that the tool can roll it back.
         ("set autocommit = 0; update t set n = n + 1; insert into t values (0, 0, 0); commit", 0, "60000"),
         // In a transaction that has written: as it is.
         ("begin; insert into t values (-1, 0, -1); update t set n = n + 1; rollback", 0, "60000"),
@@ -593,7 +593,7 @@ async fn a_change_of_rows_that_loses_against_clients_goes_on() -> Result<(), Err
         let mut command = Command::new("/usr/bin/mariadb");
         command.arg(format!("--defaults-file={}", sandbox.app_cnf().display()));
         command.args(["-h{host}", "-P{port}", "hot", "-e", sql]);
-        let ran = ran(migrate(&sandbox, &[], &command)).expect_code(code);
+        let ran = ran(migrate(&sandbox, &["--accept", "large-write-set"], &command)).expect_code(code);
         assert_eq!(ran.stderr.contains("ERROR 1062 (23000)"), code == 1, "{}", ran.stderr);
         for node in sandbox.nodes() {
             until(&format!("{total} on {} after {sql}", node.name()), async || {

@@ -88,7 +88,8 @@ pub fn case(seed: u64) -> Case {
     let (tables, migration) = (drawn(TABLES, dice), drawn("<mode><change>;\n", dice));
     // A trigger would count the client's writes only to the rows that the migration has not deleted yet.
     let has_client = dice.percent(50) && !tables.contains("AFTER UPDATE");
-    let settings = [("expect", "run"), ("policy", "max_stall = \"1ms\"")];
+    // No trial covers a REPLACE or an upsert, so their chunks need this answer.
+    let settings = [("expect", "run"), ("policy", "max_stall = \"1ms\""), ("args", "--accept no-rollback")];
     Case {
         about: vec![format!("Seed {seed}, {}", migration.trim().replace('\n', " "))],
         settings: settings.into_iter().map(|(key, value)| (key.into(), value.into())).collect(),

@@ -200,7 +200,8 @@ async fn a_roll() -> Result<(), String> {
     ] {
         let expected = expected(&sandbox, TABLE, change).await;
         loaded(&sandbox, DATABASE, TABLE).await;
-        let arguments = ["apply", "--yes", "-D", DATABASE, "--method", "rsu", "-e", change];
+        let arguments =
+            ["apply", "--yes", "-D", DATABASE, "--method", "rsu", "--accept=conversion-window", "-e", change];
         let mut run = Running::in_step(config.path(), &arguments);
         assert!(run.until("ddl_finished", 1));
         run.child.kill().unwrap();

@@ -172,7 +172,7 @@ async fn no_write_is_lost_during_the_swap_back() -> Result<(), Error> {
     let end = wire.run(&["resume"], |_| false).await;
     assert!(matches!(end, End::Exit(5)), "{end:?}");
     assert_eq!(value(&sandbox, "SELECT n >> 40 FROM st_late.t WHERE id = 1").await?, "1");
-    assert_says(&schema(&sandbox, &["revert", "--yes"]).expect_code(3), &["1099511627776"]);
+    assert_says(&schema(&sandbox, &["revert", "--yes"]).expect_code(3), &["values of `n` outside", "such as (1)"]);
     Ok(())
 }
 

@@ -22,8 +22,8 @@ pub fn tests() -> Vec<Test> {
         test!(Long, chunks_follow_a_descending_key),
         test!(Full, a_slow_journal_shrinks_no_range),
         test!(Full, sigterm_keeps_the_work),
-        test!(Full, a_roll_builds_the_indexes),
-        test!(Full, no_file_is_deleted_in_toi),
+        test!(Long, a_roll_builds_the_indexes),
+        test!(Long, no_file_is_deleted_in_toi),
     ]
 }
 

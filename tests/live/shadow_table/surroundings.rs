@@ -15,7 +15,7 @@ pub fn tests() -> Vec<Test> {
         test!(Full, privileges_by_a_role_do_not_make_a_definer),
         test!(Quick, the_definer_of_a_mirror_is_checked_and_named),
         test!(Full, settings_that_concern_the_mirror_are_in_the_plan),
-        test!(Full, a_swap_back_keeps_fractions_and_names_outside_ascii),
+        test!(Long, a_swap_back_keeps_fractions_and_names_outside_ascii),
         test!(Full, the_old_table_holds_no_parent_after_the_swap),
         test!(Full, update_of_a_column_stays_in_its_trigger).needs(next_series),
         test!(Full, audited_queries_need_consent_from_11_2).needs(next_series),

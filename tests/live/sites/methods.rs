@@ -25,7 +25,7 @@ pub fn tests() -> Vec<Test> {
         test!(Long, each_method_with_read_only_standbys),
         test!(Full, a_writer_that_gets_read_only_in_its_turn_stays_out),
         test!(Long, a_lost_writer_that_returns_with_read_only_stays_out),
-        test!(Full, the_writer_is_not_drained_for_a_node_with_read_only),
+        test!(Long, the_writer_is_not_drained_for_a_node_with_read_only),
         test!(Long, a_roll_stops_before_all_backups_share_the_writes),
         test!(Long, a_standby_that_a_stick_table_has_chosen_gets_read_only_back),
         test!(Long, a_roll_that_has_lost_its_standby_waits_for_a_writable_one),

@@ -27,9 +27,9 @@ pub fn tests() -> Vec<Test> {
     vec![
         test!(Long, each_kind_of_leak_is_seen),
         test!(Quick, a_waiting_copy_and_its_follower_stay_level).within(hold_time() + Duration::from_secs(20 * 60)),
-        test!(Full, a_roll_stays_level),
-        test!(Full, a_backfill_stays_level),
-        test!(Full, a_listening_migrate_stays_level),
+        test!(Long, a_roll_stays_level),
+        test!(Long, a_backfill_stays_level),
+        test!(Long, a_listening_migrate_stays_level),
     ]
 }
 
