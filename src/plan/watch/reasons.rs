@@ -35,8 +35,10 @@ impl WantedWatch {
                 (ReasonCode::CopiedMeanwhile, format!("From statement {from} on, nothing keeps out {writes}. {harm}"))
             }
         };
-        // A quiet table may not stay so while a source is lost for good, or a promise of the migration's own is broken.
-        let is_long = within.iter().any(is_stretched) && matches!(self.purpose, Purpose::Source { for_good: true, .. });
+        // A quiet table may not stay so while a source is lost for good, a known name is unfilled, or a promise of the migration's own
+        // is broken.
+        let is_long = within.iter().any(is_stretched)
+            && matches!(self.purpose, Purpose::Source { for_good: true, .. } | Purpose::Target { .. });
         let always = is_long || matches!(kind, ReasonCode::LockReleased | ReasonCode::ForeignKeyGap);
         let code = kind.accept_code();
         let Some(statement) = within.last_mut().filter(|_| !situation.accepts(code)) else { return };
