@@ -242,7 +242,9 @@ async fn compare(
         load(&servers.cluster.nodes()[0], &case.tables).await?;
         plan(&servers.cluster, case).await
     };
-    let allowed = case.words("client may get");
+    let mut allowed = Vec::from_iter(case.words("client may get"));
+    // Of 3,874 prepared statements that a plain ALTER aborted, the server answered two with 1317 in the place of 1213 (10.11.19).
+    allowed.extend(case.get("client habit").is_some_and(|habit| habit.starts_with("prepared")).then_some("1317"));
     let mut errors: Vec<_> =
         run.ledger.errors.iter().filter(|(code, _)| !allowed.contains(&&*code.to_string())).collect();
     if !errors.is_empty() {
