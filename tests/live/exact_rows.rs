@@ -11,6 +11,7 @@ use tokio::task::JoinHandle;
 use crate::cached_statements::held;
 use crate::folders::{assert_says, value};
 use crate::resume::quick_config;
+use crate::shadow_table::tripwire::{End, Tripwire};
 use crate::shadow_table::{loaded, schema_under};
 use crate::sites::Outcome;
 use crate::support::{Ran, Test, schema, shared};
@@ -19,6 +20,7 @@ pub fn tests() -> Vec<Test> {
     vec![
         test!(Quick, only_the_listed_shapes_run_without_a_fence),
         test!(Quick, a_long_fence_asks_only_beside_writers_and_tears_no_transfer),
+        test!(Full, an_unplanned_fence_notices_writes_during_a_stop),
         test!(Quick, a_statement_that_fails_leaves_no_row_changed),
         test!(Quick, what_weakens_the_sql_is_asked),
         test!(Quick, archiving_leaves_each_row_in_one_table),
@@ -89,7 +91,7 @@ impl Writer {
 fn fenced_tables(plan: &Value) -> String {
     let watches = plan["statements"].as_array().unwrap().iter().filter_map(|it| it["watches"].as_array()).flatten();
     let is_fence =
-        |it: &&Value| it["narrow"] != true && (it["replay"].is_null() || it["replays_only_after_stop"] == true);
+        |it: &&Value| it["narrow"] != true && (it["replay"].is_null() || it["replays_only_aftst_stop"] == true);
     let mut tables = Vec::from_iter(watches.filter(is_fence).map(|it| it["table"]["table"].as_str().unwrap()));
     tables.sort_unstable();
     tables.join(" ")
@@ -154,6 +156,40 @@ async fn a_long_fence_asks_only_beside_writers_and_tears_no_transfer() -> Outcom
     let writes = writer.stop().await;
     assert!(writes.changed_rows > 0 && writes.rejected > 0, "{writes:?}");
     assert_eq!(value(&sandbox, TOTAL).await?, "6000000000");
+    Ok(())
+}
+
+async fn an_unplanned_fence_notices_writes_during_a_stop() -> Outcome {
+    const MIGRATION: &str = "ALTER TABLE `st_stop`.old COMMENT 'x'; UPDATE `st_stop`.t SET v = v * 2";
+    let sandbox = shared().await;
+    let (wire, node) = (Tripwire::before(&sandbox).await, &sandbox.nodes()[0]);
+    for is_written in [false, true] {
+        loaded(&sandbox, "st_stop", TABLES).await;
+        // The plan takes the UPDATE for small. The table grows before it runs.
+        let apply = ["apply", "--accept", "writes-rejected", "-D", "st_stop", "-e", MIGRATION];
+        assert!(matches!(wire.hold_back(&apply, |step| step.sql.starts_with("ALTER TABLE")).await, End::Killed(_)));
+        node.execute("USE st_stop; INSERT INTO t (id, v) SELECT seq, 100 FROM seq_6001_to_60000; ANALYZE TABLE t")
+            .await?;
+        // The chunks of the trial test for an overflow. The run is killed at the second real one.
+        let is_later_chunk =
+            |sql: &str| sql.starts_with("UPDATE") && sql.contains("`id` >") && !sql.contains("BETWEEN");
+        let end = wire.hold_back(&["resume"], move |step| is_later_chunk(&step.sql)).await;
+        assert!(matches!(end, End::Killed(_)), "{end:?}");
+        assert_eq!(value(&sandbox, "SELECT COUNT(DISTINCT v) FROM st_stop.t").await?, "2");
+        if is_written {
+            node.execute("UPDATE st_stop.t SET v = v + IF(id = 1, 5, -5) WHERE id IN (1, 60000)").await?;
+            assert_says(&schema(&sandbox, &["resume", "--yes"]).expect_code(6), &["written 2 row(s)", "stood still"]);
+            wire.finish(&["resume", "--accept", "copied-meanwhile"]).await;
+        } else {
+            wire.finish(&["resume"]).await;
+            assert_eq!(value(&sandbox, "SELECT SUM(v) FROM st_stop.t").await?, "12000000");
+        }
+        assert_eq!(
+            value(&sandbox, "SELECT COUNT(*) FROM information_schema.triggers WHERE trigger_schema = 'st_stop'")
+                .await?,
+            "0"
+        );
+    }
     Ok(())
 }
 

@@ -32,8 +32,10 @@ impl Watch {
     }
 
     /// The fence that a run puts up by itself, on a table of [`RowWork::standby_fence`](crate::plan::RowWork::standby_fence).
-    pub(crate) fn standby(table: TableName) -> Self {
-        WantedWatch { purpose: Purpose::Chunks, ..WantedWatch::of_lock(table, 0, 0) }.watch(usize::MAX - 1, None, None)
+    /// `home` is the journal's database, in which it records the writes that come while the run is stopped.
+    pub(crate) fn standby(table: TableName, statement: usize, home: &str) -> Self {
+        let wanted = WantedWatch { purpose: Purpose::Chunks, ..WantedWatch::of_lock(table, statement, statement) };
+        wanted.watch(usize::MAX - 1, None, Some(home))
     }
 }
 
@@ -200,7 +202,7 @@ impl WantedWatch {
         let [PlannedStatement { execution: Execution::Rows { rows }, .. }] = within else { return };
         match self.purpose {
             Purpose::Key { loses_source: false } if is_possible => {
-                let Watch { name, table, triggers, .. } = self.watch(number, None, None);
+                let Watch { name, table, triggers, .. } = self.watch(number, None, Some(situation.home));
                 rows.key_fence = Some(KeyFence { name, table, triggers });
             }
             Purpose::Key { loses_source: false } | Purpose::Chunks => {

@@ -242,11 +242,7 @@ async fn compare(
         load(&servers.cluster.nodes()[0], &case.tables).await?;
         plan(&servers.cluster, case).await
     };
-    let mut allowed = Vec::from_iter(case.words("client may get"));
-    // Of 3,874 prepared statements that a plain ALTER aborted, the server answered two with 1317 in the place of 1213 (10.11.19).
-    allowed.extend(case.get("client habit").is_some_and(|habit| habit.starts_with("prepared")).then_some("1317"));
-    let mut errors: Vec<_> =
-        run.ledger.errors.iter().filter(|(code, _)| !allowed.contains(&&*code.to_string())).collect();
+    let mut errors: Vec<_> = run.ledger.errors.iter().filter(|(code, _)| !case.client_may_get(**code)).collect();
     if !errors.is_empty() {
         let plan = planned().await?;
         errors.retain(|(code, _)| !plan.foretells(**code));

@@ -13,7 +13,7 @@ use tokio::sync::Notify;
 use crate::support::{POLICY, relay::listen};
 use crate::support::{lock, program};
 
-/// How the statements begin that change a definition, or what the run knows about its swap.
+/// How the statements begin that change a definition, or what the run knows about its swap. Also some chunks.
 const STEPS: &[&str] = &[
     "CREATE TABLE IF NOT EXISTS `st_",
     "ALTER DATABASE `",
@@ -27,6 +27,7 @@ const STEPS: &[&str] = &[
     "REPLACE INTO `galera_schema`",
     "DELETE FROM `galera_schema`",
     "INSERT INTO `galera_schema_shadow_",
+    "UPDATE `st_stop`",
 ];
 
 type Choice = Box<dyn FnMut(&Step) -> bool + Send>;

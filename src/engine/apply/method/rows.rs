@@ -81,10 +81,10 @@ fn report_finished(cx: &mut Context<'_>, Count { changed: rows, chunks, .. }: Co
     }
 }
 
-/// After a failure. A stopped run holds no fence, and `resume` makes the triggers again. The end of the run removes what stays.
+/// After a failure. Once rows have changed, the triggers stay and record what clients write until `resume`.
 async fn remove_fences(cx: &mut Context<'_>) -> Result<(), ClusterError> {
-    standby_fence::remove(cx, cx.pass.statements()).await?;
     if matches!(stage_of(cx, cx.pass.first_index()).await?, Stage::NotBegun) {
+        standby_fence::remove(cx, cx.pass.statements()).await?;
         write_watch::take_back(cx).await?;
     }
     Ok(())
@@ -92,14 +92,26 @@ async fn remove_fences(cx: &mut Context<'_>) -> Result<(), ClusterError> {
 
 /// Deals with the recorded writes of clients first: this statement may destroy rows that an earlier one has not seen.
 async fn prepare_watches(cx: &mut Context<'_>) -> Result<(), Answer> {
-    let stage = match write_watch::tables(cx.pass).next() {
-        Some(_) => stage_of(cx, cx.pass.first_index()).await.map_err(answer_for_error)?,
-        None => Stage::NotBegun,
+    let on_standby = match cx.pass.statements()[..] {
+        [alone] if !standby_fence::of(cx, alone).is_empty() => Some(alone),
+        _ => None,
+    };
+    let stage = match write_watch::tables(cx.pass).next().is_some() || on_standby.is_some() {
+        true => stage_of(cx, cx.pass.first_index()).await.map_err(answer_for_error)?,
+        false => Stage::NotBegun,
     };
     write_watch::begin(cx, stage != Stage::NotBegun).await?;
     match stage {
         Stage::NotBegun if write_watch::are_any_due(cx.pass) => catch_up::catch_up(cx, true).await,
-        Stage::HalfWay => catch_up::before_rest_of_rows(cx).await,
+        Stage::HalfWay => {
+            if let Some(statement) = on_standby {
+                standby_fence::raise(cx, statement).await.map_err(answer_for_error)?;
+                for fence in standby_fence::of(cx, statement) {
+                    catch_up::refuse_recorded_writes(cx, &fence).await?;
+                }
+            }
+            catch_up::before_rest_of_rows(cx).await
+        }
         Stage::NotBegun | Stage::Done => Ok(()),
     }
 }

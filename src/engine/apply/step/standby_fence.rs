@@ -1,34 +1,38 @@
 //! The fences that a row change gets only if the run needs them, although the plan expects it to pass as one transaction: on the
 //! primary key, or on all tables of a statement whose chunks are exact only behind a fence.
+//!
+//! A stopped run rejects no write. So these triggers record writes as those of any fence do, and stay while the chunks are half done.
 
 use crate::cluster::ClusterError;
 use crate::engine::apply::context::Context;
+use crate::engine::apply::replay::records;
 use crate::engine::apply::step::guards;
 use crate::engine::apply::trigger_cache;
-use crate::plan::{KeyFence, PlannedStatement, Watch};
+use crate::plan::{KeyFence, PlannedStatement, WRITTEN_KEYS_TABLE, Watch, WatchRecord};
 
-/// Each fence of a statement, and whether it rejects ordinary writes.
-fn of(statement: &PlannedStatement) -> Vec<(KeyFence, bool)> {
+/// Each fence of a statement.
+pub(crate) fn of(cx: &Context<'_>, statement: &PlannedStatement) -> Vec<Watch> {
     let Some(rows) = statement.rows() else { return Vec::new() };
-    let complete = rows.standby_fence.iter().cloned().map(Watch::standby);
-    let complete = complete.map(|Watch { name, table, triggers, .. }| (KeyFence { name, table, triggers }, true));
-    complete.chain(rows.key_fence.clone().map(|fence| (fence, false))).collect()
+    let complete = |table| Watch::standby(table, statement.index, cx.nodes.speller.home());
+    let on_key = |KeyFence { name, table, triggers }| Watch { name, triggers, narrow: true, ..complete(table) };
+    rows.standby_fence.iter().cloned().map(complete).chain(rows.key_fence.clone().map(on_key)).collect()
 }
 
 /// Puts the fences up, and makes those of their triggers that are missing.
 pub(crate) async fn raise(cx: &mut Context<'_>, statement: &PlannedStatement) -> Result<(), ClusterError> {
-    for (fence, is_wide) in of(statement) {
+    for fence in of(cx, statement) {
         if cx.watcher.made.insert(fence.name.clone()) {
-            let writes = if is_wide { "writes to" } else { "changes of the primary key of" };
+            let writes = if fence.narrow { "changes of the primary key of" } else { "writes to" };
             cx.hint(format!(
                 "While statement {} runs, {writes} {} fail with error 1205.",
                 statement.index, fence.table
             ));
         }
-        cx.watcher.fence.take_lock(&cx.nodes, &fence.name, is_wide).await?;
+        cx.ensure_helper_table(WRITTEN_KEYS_TABLE, records::COLUMNS).await?;
+        cx.watcher.fence.take_lock(&cx.nodes, &fence.name, !fence.narrow).await?;
         cx.watcher.fence.set_aside(&mut cx.request.aside);
         guards::add_missing(cx, &fence.triggers, &guards::empty_sql_mode_setup()).await?;
-        if !is_wide {
+        if fence.narrow {
             trigger_cache::reload(cx, &fence.table).await;
         }
         // The statement must see what other nodes wrote before they had the triggers.
@@ -42,7 +46,7 @@ pub(crate) async fn remove<'p>(
     cx: &mut Context<'_>,
     statements: impl IntoIterator<Item = &'p PlannedStatement>,
 ) -> Result<(), ClusterError> {
-    let fences = Vec::from_iter(statements.into_iter().flat_map(of).map(|(fence, _)| fence));
+    let fences = Vec::from_iter(statements.into_iter().flat_map(|statement| of(cx, statement)));
     let is_made = fences.iter().any(|fence| cx.watcher.made.contains(&fence.name));
     if fences.is_empty() || !is_made && cx.watcher.has_cleared_standby {
         return Ok(());
@@ -51,9 +55,28 @@ pub(crate) async fn remove<'p>(
         cx.watcher.fence.lower(&fence.name).await;
     }
     guards::remove(cx, 0..cx.nodes.len(), fences.iter().flat_map(|fence| &fence.triggers)).await?;
-    for fence in fences.iter().filter(|fence| cx.watcher.made.remove(&fence.name)) {
-        cx.nodes.reloads.add(fence.table.clone(), 0..cx.nodes.all.len());
+    for fence in &fences {
+        if cx.watcher.made.remove(&fence.name) {
+            cx.nodes.reloads.add(fence.table.clone(), 0..cx.nodes.all.len());
+            forget_writes(cx, fence).await?;
+        }
     }
     cx.watcher.has_cleared_standby = true;
+    Ok(())
+}
+
+/// Puts the fences up before the first row changes. What has passed fences of their names so far came before the statement.
+pub(crate) async fn begin(cx: &mut Context<'_>, statement: &PlannedStatement) -> Result<(), ClusterError> {
+    raise(cx, statement).await?;
+    for fence in of(cx, statement) {
+        forget_writes(cx, &fence).await?;
+    }
+    Ok(())
+}
+
+async fn forget_writes(cx: &mut Context<'_>, fence: &Watch) -> Result<(), ClusterError> {
+    let mut session = cx.nodes.writer_session().await?;
+    records::Records::of(&cx.run, fence).clear(&mut session, &WatchRecord::PENDING).await?;
+    session.close().await;
     Ok(())
 }

@@ -159,7 +159,7 @@ async fn conclude(
 }
 
 /// Behind a fence, a record is of a write that came while the run was stopped.
-async fn refuse_recorded_writes(cx: &mut Context<'_>, watch: &Watch) -> Result<(), Answer> {
+pub(crate) async fn refuse_recorded_writes(cx: &mut Context<'_>, watch: &Watch) -> Result<(), Answer> {
     let (writes @ 1.., _) = pending(cx, watch).await? else { return Ok(()) };
     if !accepts_loss(cx) {
         return Err(stops::written_while_stopped(watch, writes));

@@ -214,7 +214,7 @@ impl Hearing<'_> {
 
     fn client_errors(&self) -> impl Iterator<Item = String> {
         let is_right = |code: u16, text: &str| {
-            self.case.words("client may get").contains(&code.to_string().as_str())
+            self.case.client_may_get(code)
                 || self.plans.contains(&format!("error {code}"))
                 || STATED_ERRORS.iter().any(|(stated, words)| *stated == code && text.contains(words))
         };
