@@ -131,7 +131,7 @@ pub(crate) use watch::late_planning::{WITHOUT_FOREIGN_KEY_CHECKS, defer_null_che
 pub(crate) use watch::new_column::holds_one_of;
 pub(crate) use watch::{
     COPIED_MEANWHILE, KEEP_CLIENT_VALUES, LOCK_RELEASED, RECOMPUTE_VALUES, RecordTable, SourceCheck,
-    WRITTEN_KEYS_TABLE, WatchRecord, reject, reject_only_handlers,
+    WRITTEN_KEYS_COLUMNS, WRITTEN_KEYS_TABLE, WatchRecord, reject, reject_only_handlers,
 };
 
 #[cfg(test)]

@@ -11,6 +11,9 @@ use crate::sql::quote_name;
 
 /// The table in the journal's database into which the triggers write.
 pub(crate) const WRITTEN_KEYS_TABLE: &str = "written_key";
+/// The definition of [`WRITTEN_KEYS_TABLE`]. Its second index only makes a lookup faster.
+pub(crate) const WRITTEN_KEYS_COLUMNS: &str = "id bigint unsigned NOT NULL AUTO_INCREMENT PRIMARY KEY, watch varchar(64) NOT NULL, \
+                                  row_key mediumblob NOT NULL, KEY by_row (watch, row_key(64))";
 
 const REJECT_WRITE_SIGNAL: &str = "SIGNAL SQLSTATE 'HY000' SET MYSQL_ERRNO = 1205, MESSAGE_TEXT = 'A schema migration holds this table; \
                       try restarting transaction';";

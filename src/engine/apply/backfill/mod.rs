@@ -198,8 +198,8 @@ async fn run_as_planned(cx: &mut Context<'_>, statements: &[&PlannedStatement]) 
             None => None,
         };
         let keeps_losing = attempts.retries.count() == UNCHUNKED_ATTEMPTS && divisible.is_some_and(|it| it.needs_fence);
-        if chunked.is_some() || keeps_losing && mark.is_none() {
-            Box::pin(standby_fence::begin(cx, divided)).await?;
+        if chunked.is_some() || keeps_losing {
+            Box::pin(standby_fence::raise(cx, divided)).await?;
         }
         let may_be_chunked = divisible.is_some() && attempts.objection.is_none() && mark.is_none();
         let attempt = (attempts.retries.count(), may_be_chunked);

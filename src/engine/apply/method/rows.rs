@@ -29,7 +29,7 @@ pub(crate) async fn run(cx: &mut Context<'_>) -> Answer {
             if let Err(failure) = replayed {
                 return failure;
             }
-            if let Err(error) = Box::pin(standby_fence::remove(cx, statements.iter().copied())).await {
+            if let Err(error) = Box::pin(write_watch::remove_standby(cx, statements.iter().copied())).await {
                 return answer_for_error(error);
             }
             report_finished(cx, count, started);
@@ -84,7 +84,7 @@ fn report_finished(cx: &mut Context<'_>, Count { changed: rows, chunks, .. }: Co
 /// After a failure. Once rows have changed, the triggers stay and record what clients write until `resume`.
 async fn remove_fences(cx: &mut Context<'_>) -> Result<(), ClusterError> {
     if matches!(stage_of(cx, cx.pass.first_index()).await?, Stage::NotBegun) {
-        standby_fence::remove(cx, cx.pass.statements()).await?;
+        write_watch::remove_standby(cx, cx.pass.statements()).await?;
         write_watch::take_back(cx).await?;
     }
     Ok(())

@@ -13,9 +13,6 @@ use crate::engine::runtime::active_run::ActiveRun;
 use crate::plan::{WRITTEN_KEYS_TABLE, Watch, WatchRecord};
 use crate::sql::hex_text;
 
-/// The definition of [`WRITTEN_KEYS_TABLE`]. Its second index only makes a lookup faster.
-pub(crate) const COLUMNS: &str = "id bigint unsigned NOT NULL AUTO_INCREMENT PRIMARY KEY, watch varchar(64) NOT NULL, \
-                                  row_key mediumblob NOT NULL, KEY by_row (watch, row_key(64))";
 /// How many records are read at once. A row is replayed once for all of its records among them.
 const RECORDS_PER_PAGE: usize = 2000;
 /// The kinds of record that say something about a row's values.

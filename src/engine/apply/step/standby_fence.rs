@@ -5,10 +5,9 @@
 
 use crate::cluster::ClusterError;
 use crate::engine::apply::context::Context;
-use crate::engine::apply::replay::records;
 use crate::engine::apply::step::guards;
 use crate::engine::apply::trigger_cache;
-use crate::plan::{KeyFence, PlannedStatement, WRITTEN_KEYS_TABLE, Watch, WatchRecord};
+use crate::plan::{KeyFence, PlannedStatement, WRITTEN_KEYS_COLUMNS, WRITTEN_KEYS_TABLE, Watch};
 
 /// Each fence of a statement.
 pub(crate) fn of(cx: &Context<'_>, statement: &PlannedStatement) -> Vec<Watch> {
@@ -28,7 +27,7 @@ pub(crate) async fn raise(cx: &mut Context<'_>, statement: &PlannedStatement) ->
                 statement.index, fence.table
             ));
         }
-        cx.ensure_helper_table(WRITTEN_KEYS_TABLE, records::COLUMNS).await?;
+        cx.ensure_helper_table(WRITTEN_KEYS_TABLE, WRITTEN_KEYS_COLUMNS).await?;
         cx.watcher.fence.take_lock(&cx.nodes, &fence.name, !fence.narrow).await?;
         cx.watcher.fence.set_aside(&mut cx.request.aside);
         guards::add_missing(cx, &fence.triggers, &guards::empty_sql_mode_setup()).await?;
@@ -41,42 +40,23 @@ pub(crate) async fn raise(cx: &mut Context<'_>, statement: &PlannedStatement) ->
     Ok(())
 }
 
-/// Removes the triggers of these statements from the nodes that have them.
+/// Removes the triggers of these statements from the nodes that have them. Returns the fences that may have left records.
 pub(crate) async fn remove<'p>(
     cx: &mut Context<'_>,
     statements: impl IntoIterator<Item = &'p PlannedStatement>,
-) -> Result<(), ClusterError> {
+) -> Result<Vec<Watch>, ClusterError> {
     let fences = Vec::from_iter(statements.into_iter().flat_map(|statement| of(cx, statement)));
     let is_made = fences.iter().any(|fence| cx.watcher.made.contains(&fence.name));
     if fences.is_empty() || !is_made && cx.watcher.has_cleared_standby {
-        return Ok(());
+        return Ok(Vec::new());
     }
     for fence in &fences {
         cx.watcher.fence.lower(&fence.name).await;
     }
     guards::remove(cx, 0..cx.nodes.len(), fences.iter().flat_map(|fence| &fence.triggers)).await?;
-    for fence in &fences {
-        if cx.watcher.made.remove(&fence.name) {
-            cx.nodes.reloads.add(fence.table.clone(), 0..cx.nodes.all.len());
-            forget_writes(cx, fence).await?;
-        }
+    for fence in fences.iter().filter(|fence| cx.watcher.made.remove(&fence.name)) {
+        cx.nodes.reloads.add(fence.table.clone(), 0..cx.nodes.all.len());
     }
     cx.watcher.has_cleared_standby = true;
-    Ok(())
-}
-
-/// Puts the fences up before the first row changes. What has passed fences of their names so far came before the statement.
-pub(crate) async fn begin(cx: &mut Context<'_>, statement: &PlannedStatement) -> Result<(), ClusterError> {
-    raise(cx, statement).await?;
-    for fence in of(cx, statement) {
-        forget_writes(cx, &fence).await?;
-    }
-    Ok(())
-}
-
-async fn forget_writes(cx: &mut Context<'_>, fence: &Watch) -> Result<(), ClusterError> {
-    let mut session = cx.nodes.writer_session().await?;
-    records::Records::of(&cx.run, fence).clear(&mut session, &WatchRecord::PENDING).await?;
-    session.close().await;
-    Ok(())
+    Ok(fences)
 }

@@ -12,7 +12,9 @@ use crate::engine::apply::replay::records::{self, Records};
 use crate::engine::apply::step::{guards, standby_fence, temporary_triggers};
 use crate::engine::apply::trigger_cache;
 use crate::engine::shadow_table::own_triggers::list_triggers;
-use crate::plan::{GuardObject, Method, Replay, WRITTEN_KEYS_TABLE, Watch, WatchRecord};
+use crate::plan::{
+    GuardObject, Method, PlannedStatement, Replay, WRITTEN_KEYS_COLUMNS, WRITTEN_KEYS_TABLE, Watch, WatchRecord,
+};
 use crate::run::Answer;
 use crate::server_error;
 use crate::sql::TableName;
@@ -49,7 +51,7 @@ async fn start(cx: &mut Context<'_>, watch: &Watch) -> Result<(), ClusterError> 
     /// Tolerated where no source is at stake: the migration may lock a view, or a table that it has dropped.
     const NO_TABLE: [u16; 2] = [server_error::NO_SUCH_TABLE, server_error::WRONG_OBJECT];
     if watch.records {
-        cx.ensure_helper_table(WRITTEN_KEYS_TABLE, records::COLUMNS).await?;
+        cx.ensure_helper_table(WRITTEN_KEYS_TABLE, WRITTEN_KEYS_COLUMNS).await?;
     }
     let may_lack_table = !watch.records || watch.destroys_nothing && watch.replay.is_none();
     match add_missing(cx, watch).await {
@@ -84,6 +86,20 @@ async fn start(cx: &mut Context<'_>, watch: &Watch) -> Result<(), ClusterError> 
 async fn go_on_with(cx: &mut Context<'_>, watch: &Watch) -> Result<(), ClusterError> {
     if signs::bypass(cx, watch).await?.is_some() {
         restore_triggers(cx, watch).await?;
+    }
+    Ok(())
+}
+
+/// Removes the standby fences of these statements, with their records. The next one on a table gets the same name.
+pub(crate) async fn remove_standby<'p>(
+    cx: &mut Context<'_>,
+    statements: impl IntoIterator<Item = &'p PlannedStatement>,
+) -> Result<(), ClusterError> {
+    for fence in standby_fence::remove(cx, statements).await? {
+        match clear_records(cx, &fence, &WatchRecord::PENDING).await {
+            Err(error) if error.is_missing_table() => {}
+            cleared => cleared?,
+        }
     }
     Ok(())
 }
@@ -246,7 +262,7 @@ pub(crate) async fn end(cx: &mut Context<'_>, for_good: bool) -> Result<(), Clus
     }
     remove(cx, usize::MAX).await?;
     let statements = cx.pass.statements();
-    standby_fence::remove(cx, statements).await?;
+    remove_standby(cx, statements).await?;
     if all(cx.plan).any(|(_, watch)| watch.records) {
         let mut session = cx.nodes.writer_session().await?;
         records::clear_all(&mut session, &cx.run).await?;
