@@ -91,7 +91,7 @@ impl Writer {
 fn fenced_tables(plan: &Value) -> String {
     let watches = plan["statements"].as_array().unwrap().iter().filter_map(|it| it["watches"].as_array()).flatten();
     let is_fence =
-        |it: &&Value| it["narrow"] != true && (it["replay"].is_null() || it["replays_only_aftst_stop"] == true);
+        |it: &&Value| it["narrow"] != true && (it["replay"].is_null() || it["replays_only_after_stop"] == true);
     let mut tables = Vec::from_iter(watches.filter(is_fence).map(|it| it["table"]["table"].as_str().unwrap()));
     tables.sort_unstable();
     tables.join(" ")
