@@ -163,22 +163,29 @@ async fn an_unplanned_fence_notices_writes_during_a_stop() -> Outcome {
     const MIGRATION: &str = "ALTER TABLE `st_stop`.old COMMENT 'x'; UPDATE `st_stop`.t SET v = v * 2";
     let sandbox = shared().await;
     let (wire, node) = (Tripwire::before(&sandbox).await, &sandbox.nodes()[0]);
-    for is_written in [false, true] {
+    const REPLACED: &str = "CREATE TABLE new LIKE t; INSERT INTO new SELECT * FROM t; RENAME TABLE t TO gone, new TO t";
+    const TRANSFER: &str = "UPDATE t SET v = v + IF(id = 1, 5, -5) WHERE id IN (1, 60000)";
+    for meanwhile in [None, Some((TRANSFER, "written 2 row(s)")), Some((REPLACED, "has lost the run's triggers"))] {
         loaded(&sandbox, "st_stop", TABLES).await;
         // The plan takes the UPDATE for small. The table grows before it runs.
         let apply = ["apply", "--accept", "writes-rejected", "-D", "st_stop", "-e", MIGRATION];
         assert!(matches!(wire.hold_back(&apply, |step| step.sql.starts_with("ALTER TABLE")).await, End::Killed(_)));
         node.execute("USE st_stop; INSERT INTO t (id, v) SELECT seq, 100 FROM seq_6001_to_60000; ANALYZE TABLE t")
             .await?;
+        // A write before the first chunk does no harm, although the fence's triggers are there during the trial.
+        assert!(matches!(wire.hold_back(&["resume"], |step| step.sql.contains("BETWEEN")).await, End::Killed(_)));
+        node.execute("UPDATE st_stop.t SET bank = 2 WHERE id = 1").await?;
         // The chunks of the trial test for an overflow. The run is killed at the second real one.
         let is_later_chunk =
             |sql: &str| sql.starts_with("UPDATE") && sql.contains("`id` >") && !sql.contains("BETWEEN");
         let end = wire.hold_back(&["resume"], move |step| is_later_chunk(&step.sql)).await;
         assert!(matches!(end, End::Killed(_)), "{end:?}");
         assert_eq!(value(&sandbox, "SELECT COUNT(DISTINCT v) FROM st_stop.t").await?, "2");
-        if is_written {
-            node.execute("UPDATE st_stop.t SET v = v + IF(id = 1, 5, -5) WHERE id IN (1, 60000)").await?;
-            assert_says(&schema(&sandbox, &["resume", "--yes"]).expect_code(6), &["written 2 row(s)", "stood still"]);
+        if let Some((sql, words)) = meanwhile {
+            node.execute_in("st_stop", sql).await?;
+            let stopped = schema(&sandbox, &["resume", "--yes"]).expect_code(6);
+            assert_says(&stopped, &[words, "stood still"]);
+            assert!(sql != TRANSFER || stopped.stdout.contains("Triggers named"), "{}", stopped.stdout);
             wire.finish(&["resume", "--accept", "copied-meanwhile"]).await;
         } else {
             wire.finish(&["resume"]).await;

@@ -257,7 +257,7 @@ async fn wind_up(cx: &mut Context<'_>, ending: &mut Ending, goal: Goal, gone_are
         ending.outcome = Outcome::Resumable;
         ending.left.push(format!("Triggers named `galera_schema_guard_w...` could not be removed: {error}"));
     } else if !ending.outcome.is_final() {
-        ending.left.extend(write_watch::describe_leftover_triggers(cx.pass));
+        ending.left.extend(write_watch::describe_leftover_triggers(cx));
     }
     if ending.outcome.is_final()
         && let Err(error) = cx.nodes.end_step().await

@@ -92,25 +92,29 @@ async fn remove_fences(cx: &mut Context<'_>) -> Result<(), ClusterError> {
 
 /// Deals with the recorded writes of clients first: this statement may destroy rows that an earlier one has not seen.
 async fn prepare_watches(cx: &mut Context<'_>) -> Result<(), Answer> {
-    let on_standby = match cx.pass.statements()[..] {
-        [alone] if !standby_fence::of(cx, alone).is_empty() => Some(alone),
-        _ => None,
-    };
-    let stage = match write_watch::tables(cx.pass).next().is_some() || on_standby.is_some() {
+    let statements = cx.pass.statements();
+    // Only a statement that is alone in its pass can get chunks behind a fence.
+    let standby = if let [alone] = statements[..] { standby_fence::of(cx, alone) } else { Vec::new() };
+    let stage = match write_watch::tables(cx.pass).next().is_some() || !standby.is_empty() {
         true => stage_of(cx, cx.pass.first_index()).await.map_err(answer_for_error)?,
         false => Stage::NotBegun,
     };
+    match stage {
+        // What an earlier process has recorded came before the statement.
+        Stage::NotBegun => {
+            write_watch::remove_standby(cx, statements.iter().copied()).await.map_err(answer_for_error)?
+        }
+        Stage::HalfWay => catch_up::refuse_lost_fences(cx, &standby).await?,
+        Stage::Done => {}
+    }
     write_watch::begin(cx, stage != Stage::NotBegun).await?;
     match stage {
         Stage::NotBegun if write_watch::are_any_due(cx.pass) => catch_up::catch_up(cx, true).await,
         Stage::HalfWay => {
-            if let Some(statement) = on_standby {
-                standby_fence::raise(cx, statement).await.map_err(answer_for_error)?;
-                for fence in standby_fence::of(cx, statement) {
-                    catch_up::refuse_recorded_writes(cx, &fence).await?;
-                }
+            if let [alone] = statements[..] {
+                standby_fence::raise(cx, alone).await.map_err(answer_for_error)?;
             }
-            catch_up::before_rest_of_rows(cx).await
+            catch_up::before_rest_of_rows(cx, &standby).await
         }
         Stage::NotBegun | Stage::Done => Ok(()),
     }

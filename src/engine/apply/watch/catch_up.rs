@@ -4,6 +4,7 @@ use super::signs::{self, Bypass};
 use super::write_watch::{self, watches_due, watches_ending_here};
 use super::{checksums, fenced_source, stops};
 use crate::cluster::ClusterError;
+use crate::engine::apply::context::current_pass::CurrentPass;
 use crate::engine::apply::context::{Context, answer_for_error};
 use crate::engine::apply::replay::records::Records;
 use crate::engine::apply::replay::{Findings, Replayer};
@@ -28,14 +29,33 @@ pub(crate) async fn catch_up(cx: &mut Context<'_>, last: bool) -> Result<(), Ans
 }
 
 /// Before a row change goes on that an earlier process has begun. Its own writes would fail a check, which it has passed before
-/// its first row. What clients have written since is in the records of the fences.
-pub(crate) async fn before_rest_of_rows(cx: &mut Context<'_>) -> Result<(), Answer> {
-    let fences = write_watch::live(cx.pass).filter(|watch| watch.records && watch.replay.is_none());
+/// its first row. What clients have written since is in the records of the fences, among them those on `standby`.
+pub(crate) async fn before_rest_of_rows(cx: &mut Context<'_>, standby: &[Watch]) -> Result<(), Answer> {
     let replays = watches_ending_here(cx.pass).into_iter().filter(|watch| watch.replay.is_some());
-    for watch in Vec::from_iter(fences.chain(replays)) {
+    for watch in Vec::from_iter(recording_fences(cx.pass, standby).chain(replays)) {
         refuse_recorded_writes(cx, watch).await?;
     }
     Ok(())
+}
+
+/// Before the fences of a half-done row change go up again. One that has lost its triggers has recorded nothing.
+pub(crate) async fn refuse_lost_fences(cx: &mut Context<'_>, standby: &[Watch]) -> Result<(), Answer> {
+    for fence in Vec::from_iter(recording_fences(cx.pass, standby)) {
+        if !write_watch::lacks_triggers(cx, fence).await.map_err(answer_for_error)? {
+            continue;
+        }
+        if !accepts_loss(cx) {
+            return Err(stops::fence_lost(fence));
+        }
+        write_watch::restore_triggers(cx, fence).await.map_err(answer_for_error)?;
+    }
+    Ok(())
+}
+
+fn recording_fences<'w, 'p: 'w>(pass: CurrentPass<'p>, standby: &'w [Watch]) -> impl Iterator<Item = &'w Watch> {
+    let planned: Vec<&Watch> =
+        write_watch::live(pass).filter(|watch| watch.records && watch.replay.is_none()).collect();
+    planned.into_iter().chain(standby)
 }
 
 /// After the chunks that fill a new table, or several fills of one column: replays them on the rows that clients have written meanwhile, at last behind a fence.
@@ -159,7 +179,7 @@ async fn conclude(
 }
 
 /// Behind a fence, a record is of a write that came while the run was stopped.
-pub(crate) async fn refuse_recorded_writes(cx: &mut Context<'_>, watch: &Watch) -> Result<(), Answer> {
+async fn refuse_recorded_writes(cx: &mut Context<'_>, watch: &Watch) -> Result<(), Answer> {
     let (writes @ 1.., _) = pending(cx, watch).await? else { return Ok(()) };
     if !accepts_loss(cx) {
         return Err(stops::written_while_stopped(watch, writes));

@@ -50,7 +50,7 @@ fn own_changes<'p>(
 }
 
 /// Whether the migration has dropped the table, and the watch's triggers with it.
-fn has_dropped_table(cx: &Context<'_>, watch: &Watch) -> bool {
+pub(super) fn has_dropped_table(cx: &Context<'_>, watch: &Watch) -> bool {
     let drops = |it: &PlannedStatement| it.effect.kind == Kind::DropTable;
     own_changes(cx.plan, watch, watch.from - 1, pass_bounds(cx.pass).0).any(drops)
 }

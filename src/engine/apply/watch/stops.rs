@@ -77,6 +77,13 @@ pub(super) fn written_while_stopped(Watch { table, from, .. }: &Watch, writes: u
     ))
 }
 
+pub(super) fn fence_lost(Watch { table, .. }: &Watch) -> Answer {
+    writes_missed(&format!(
+        "{table} has lost the run's triggers while the run stood still, so it is unknown what clients have written there. Such \
+         writes have found some rows done, and others not."
+    ))
+}
+
 pub(super) fn written_past_fence(Watch { table, from, .. }: &Watch, rows: u64) -> Answer {
     writes_missed(&format!(
         "{rows} row(s) of {table} were written past the run's triggers, for example by a foreign key's cascade. So the backfill of \

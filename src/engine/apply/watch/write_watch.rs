@@ -1,6 +1,8 @@
 //! A watch is a set of triggers that record client writes to a table, or reject them while a fence is up. This module creates and
 //! removes watches, and raises and lowers their fences.
 
+use std::collections::BTreeSet;
+
 use super::span::{all, live_watches, pass_bounds};
 use super::{fenced_source, signs};
 use crate::cluster::ClusterError;
@@ -18,6 +20,7 @@ use crate::plan::{
 use crate::run::Answer;
 use crate::server_error;
 use crate::sql::TableName;
+use crate::text::first_few;
 
 /// Before a pass: drops the triggers of watches that have ended, and creates those that begin. `has_begun`: an earlier process has
 /// changed rows in this pass, under these watches.
@@ -117,6 +120,20 @@ pub(super) async fn clear_records(
 
 async fn add_missing(cx: &mut Context<'_>, watch: &Watch) -> Result<(), ClusterError> {
     guards::add_missing(cx, &watch.triggers, &guards::empty_sql_mode_setup()).await
+}
+
+/// Whether a node lacks one of a fence's triggers on its table, although the migration has left that table in its place.
+pub(super) async fn lacks_triggers(cx: &mut Context<'_>, fence: &Watch) -> Result<bool, ClusterError> {
+    if signs::has_renamed_table(cx, fence) || signs::has_dropped_table(cx, fence) {
+        return Ok(false);
+    }
+    for node in 0..cx.nodes.len() {
+        let there = list_triggers(cx.nodes.observer(node).await?, &fence.table).await?;
+        if fence.triggers.iter().any(|trigger| there.iter().all(|(it, _)| it.name != trigger.name)) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Puts the triggers back on the watched table as they were planned. One that is in its place is replaced without a gap.
@@ -272,11 +289,14 @@ pub(crate) async fn end(cx: &mut Context<'_>, for_good: bool) -> Result<(), Clus
 }
 
 /// A sentence about the watch triggers that a stopped run leaves in place, if there are any.
-pub(crate) fn describe_leftover_triggers(pass: CurrentPass<'_>) -> Option<String> {
-    let (_, watch) = live_watches(pass).next()?;
+pub(crate) fn describe_leftover_triggers(cx: &Context<'_>) -> Option<String> {
+    let mut standby = Vec::from_iter(cx.pass.statements().into_iter().flat_map(|it| standby_fence::of(cx, it)));
+    standby.retain(|fence| cx.watcher.made.contains(&fence.name));
+    let tables = BTreeSet::from_iter(live(cx.pass).chain(&standby).map(|watch| watch.table.to_string()));
+    tables.first()?;
     Some(format!(
         "Triggers named `galera_schema_guard_w...` watch {}, and refuse no write while the run stands still. `schema resume` and \
          `schema abort` remove them.",
-        watch.table
+        first_few(&Vec::from_iter(tables))
     ))
 }
