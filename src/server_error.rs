@@ -59,6 +59,7 @@ pub(crate) const MAX_PREPARED_STMT_COUNT_REACHED: u16 = 1461;
 pub(crate) const ILLEGAL_HA_CREATE_OPTION: u16 = 1478;
 pub(crate) const NO_PARTITION_FOR_GIVEN_VALUE: u16 = 1526;
 pub(crate) const TRG_CORRUPTED_FILE: u16 = 1602;
+pub(crate) const SIGNAL_EXCEPTION: u16 = 1644;
 pub(crate) const I_S_SKIPPED_TABLE: u16 = 1684;
 pub(crate) const TABLE_IN_SYSTEM_TABLESPACE: u16 = 1809;
 pub(crate) const ALTER_OPERATION_NOT_SUPPORTED: u16 = 1845;

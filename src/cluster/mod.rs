@@ -44,6 +44,7 @@ pub(crate) use members::{Members, Presence, Seat, View};
 pub use programs::{Programs, programs};
 pub use rows::{Column, FromValue, Row, Rows};
 pub(crate) use session::locking::{LockingSession, RenewedLocks};
+pub(crate) use session::transaction;
 pub use session::{Outcome, Session};
 pub(crate) use snapshot::without_missing_tables;
 pub use snapshot::{snapshot, snapshot_all};

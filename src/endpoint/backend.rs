@@ -8,6 +8,7 @@ use super::refused::Refusal;
 use super::response::{AUTOCOMMIT, Form, IN_TRANSACTION, Kind, NO_BACKSLASH_ESCAPES, Response, ResponseState, ok_head};
 use super::run_once::EarlyCommit;
 use super::transaction::Status;
+use crate::dml::timestamp_setting;
 use crate::failure::Failure;
 use crate::server_error;
 use crate::wire::{Agreed, HEADER_BYTES, MAX_PAYLOAD_BYTES, Wire, packets, read_head};
@@ -65,6 +66,8 @@ pub struct Reply {
     pub(super) handed_back: Option<Box<HandedBack>>,
     /// The announced row change is a fill, whose rows the engine wants to see before they commit.
     pub(crate) wants_to_see_rows: bool,
+    /// The NOW() that the announced row change must get, in microseconds since 1970.
+    pub(crate) clock: Option<u64>,
 }
 
 /// A row change that must run in the client's session.
@@ -142,6 +145,29 @@ impl BackendConnection {
         if reply.has_lost_conflict() {
             self.take_abort();
         }
+        Ok(reply)
+    }
+
+    /// Forwards a row change whose NOW() is `time`, unless the client has set a `timestamp` of its own.
+    pub(super) async fn forward_at(&mut self, command: &[u8], time: u64) -> io::Result<Reply> {
+        const HAS_OWN_CLOCK: &str =
+            "SELECT 1 FROM DUAL WHERE ABS(@@timestamp - UNIX_TIMESTAMP(SYSDATE(6))) > 1 LIMIT 1";
+        const RESTART: &str = "SET SESSION timestamp = DEFAULT";
+        if !self.values(HAS_OWN_CLOCK).await?.is_empty() {
+            return self.forward(command, Kind::Results).await;
+        }
+        let stopped = self.ask(&format!("SET {}", timestamp_setting(time))).await?;
+        if stopped.error.is_some() {
+            return Ok(self.take_abort().unwrap_or(stopped));
+        }
+        let reply = self.forward(command, Kind::Results).await?;
+        let (changed_rows, has_failed) = (self.changed_rows, self.has_failed);
+        // An abort is reported once, in the place of the next statement.
+        if self.ask(RESTART).await?.error.is_some() {
+            self.ask(RESTART).await?;
+        }
+        (self.changed_rows, self.has_failed) = (changed_rows, has_failed);
+        self.row_count = reply.counts().map(|(rows, _)| rows);
         Ok(reply)
     }
 

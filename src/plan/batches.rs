@@ -6,7 +6,8 @@
 //!
 //! A statement joins a batch if it creates a table, or adds to or drops a key of one that the same run has created. In a plan of
 //! 25 or more changes, existing tables join in if they have at most 100 rows and no foreign key refers to them. Instant changes
-//! of busy tables form batches of their own, whatever their size. A run with a window or a hold has no batches.
+//! of busy tables form batches of their own, whatever their size. A run with a window or a hold batches only row changes
+//! that delete nothing. A plan with watches batches only row changes too, between the statements at which a watch has work.
 //!
 //! A batch has one journal entry, and one round trip for each statement. Once a second the run checks that the tables have at
 //! most 100 rows, and that no lock is in the way. A statement's row checks run just before it. If a check or a statement fails,
@@ -63,10 +64,7 @@ pub(crate) fn note_batch_starts(
 /// For each pass, the number of passes in the batch that begins there, or 0.
 pub(crate) fn batch_lengths(plan: &Plan) -> Vec<usize> {
     let mut lengths = vec![0; plan.passes.len()];
-    // A batch has no step between its statements in which to create triggers or repeat a backfill.
-    if plan.statements.iter().any(|statement| !statement.watches.is_empty()) {
-        return lengths;
-    }
+    let (watch_steps, mut follows_query) = (passes_with_watch_steps(plan), false);
     let by_first_statement = |method: Method| -> BTreeMap<usize, usize> {
         let passes = plan.passes.iter().enumerate().filter(|(_, pass)| pass.method == method);
         passes.filter_map(|(number, pass)| Some((*pass.statements.first()?, number))).collect()
@@ -75,7 +73,9 @@ pub(crate) fn batch_lengths(plan: &Plan) -> Vec<usize> {
     let (mut known_tables, mut definitions, mut first) = (BTreeSet::new(), BTreeSet::new(), None);
     let (busy, mut was_busy) = (busy_tables(plan), false);
     for statement in &plan.statements {
-        if statement.source.steps.iter().any(|step| !step.constant) {
+        // Only a row change runs the queries before it within a batch.
+        follows_query |= statement.source.steps.iter().any(|step| !step.constant);
+        if statement.touches_cluster() && std::mem::take(&mut follows_query) && statement.rows().is_none() {
             first = None;
         }
         known_tables.extend(fingerprint_before(statement).map(|(table, _)| table));
@@ -93,13 +93,14 @@ pub(crate) fn batch_lengths(plan: &Plan) -> Vec<usize> {
             begun
         };
         match (pass_of.get(&statement.index), change) {
-            (Some(&pass), Some((table, definition))) => {
+            (Some(&pass), Some((table, definition))) if watch_steps.is_empty() => {
                 known_tables.insert(table);
                 first = definitions.insert((table, definition)).then(|| join(first, pass));
             }
             _ if statement.method() == Method::Rows => {
                 if let Some(&pass) = row_pass_of.get(&statement.index) {
-                    first = plan.statements_of(pass).into_iter().all(is_small_row_change).then(|| join(first, pass));
+                    let is_small = plan.statements_of(pass).into_iter().all(is_small_row_change);
+                    first = (is_small && !watch_steps.contains(&pass)).then(|| join(first, pass));
                 }
             }
             _ if statement.touches_cluster() => {
@@ -122,6 +123,18 @@ pub(crate) fn batch_lengths(plan: &Plan) -> Vec<usize> {
         *length = if plan.passes[number].method == Method::Rows { end - number } else { *length };
     }
     lengths.into_iter().map(|length| if length > 1 { length } else { 0 }).collect()
+}
+
+/// The passes at which a watch begins, replays or ends. A batch has no step between its statements for that.
+fn passes_with_watch_steps(plan: &Plan) -> BTreeSet<usize> {
+    let mut statements = Vec::new();
+    for statement in &plan.statements {
+        for watch in &statement.watches {
+            statements.extend([watch.from, statement.index].iter().chain(&watch.replays_before));
+        }
+    }
+    let pass_from = |index: usize| plan.passes.partition_point(|pass| pass.statements.last() < Some(&index));
+    statements.into_iter().map(pass_from).collect()
 }
 
 /// Whether a row change is planned as one transaction that needs no other step.

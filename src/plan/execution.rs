@@ -138,7 +138,7 @@ pub struct RowWork {
     /// The statement may fire triggers or call functions, which can write to any table.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub runs_programs: bool,
-    /// The migration has set an isolation level, so the run must not switch to READ COMMITTED.
+    /// Its chunks keep the session's isolation level: the migration has set one, or they read other rows than those that they write.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub own_isolation: bool,
     /// The statement copies rows into a table with foreign keys. It must lock what it reads, or a client could delete a parent
@@ -162,6 +162,10 @@ pub struct RowWork {
     /// The statement is a DELETE of the rows that the INSERT .. SELECT before it copies. Each chunk does both.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub archives: bool,
+    /// The number of the first of the statements that must see the same NOW() as this one: a copy by the age of rows, and
+    /// what removes those rows.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub clock_of: Option<usize>,
     /// The statement fires a trigger for each of its rows.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub fires_triggers: bool,

@@ -41,6 +41,9 @@ pub(crate) struct Sent {
     pub(crate) may_be_copied: bool,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) was_chunked: bool,
+    /// The NOW() of a statement that copies rows by their age, or removes such rows, in microseconds since 1970.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) clock: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -97,6 +100,10 @@ pub(crate) struct Concerns {
     pub(crate) opens: Vec<Gap>,
     /// The tables and columns that the earlier statements have made.
     pub(crate) made: NewNames,
+    /// It copies rows that the present time selects.
+    pub(crate) copies_by_clock: bool,
+    /// It removes rows of such a copy by their age, and so needs this [time of that copy](Sent::clock).
+    pub(crate) clock_of_copy: Option<u64>,
 }
 
 pub(crate) struct RemovedSource {
@@ -174,11 +181,19 @@ impl Past<'_> {
                 _ => Vec::from_iter(self.gap_between_fills(analysis, history)),
             },
             made,
+            copies_by_clock: next.kind != SentKind::Query && history.copies_by_clock(index),
+            clock_of_copy: self.clock_of_copy(history, index),
             restores_indexes: closed_gaps(analyses)
                 .filter(|it| it.foreign_key.is_none())
                 .map(|it| it.name.to_owned())
                 .collect(),
         }
+    }
+
+    /// The earliest time of the copies whose rows a statement removes. Of a copy that a loop repeats, the last round counts.
+    fn clock_of_copy(&self, history: &RowHistory, statement: usize) -> Option<u64> {
+        let copies = history.copies_removed_by(statement).filter_map(|copy| self.statements.get(copy - 1));
+        BTreeMap::from_iter(copies.filter_map(|copy| Some((&copy.digest, copy.clock?)))).into_values().min()
     }
 
     fn gap_between_fills(&self, analysis: &Analysis, history: &RowHistory) -> Option<Gap> {

@@ -102,7 +102,7 @@ async fn each_row_changes_once_however_often_the_tool_is_killed() -> Result<(), 
 async fn a_refused_row_change_leaves_nothing() -> Result<(), String> {
     let sandbox = shared().await;
     table(&sandbox, "rows_refused", 10).await;
-    let sql = "INSERT INTO t (id) VALUES (1); INSERT INTO t (id) VALUES (3)";
+    let sql = "BEGIN; INSERT INTO t (id) VALUES (1); INSERT INTO t (id) VALUES (3); COMMIT";
     let ran = schema(&sandbox, &["apply", "--yes", "--database", "rows_refused", "-e", sql]).expect_code(5);
     assert!(ran.stderr.contains("Duplicate entry '3'") || ran.stdout.contains("Duplicate entry '3'"), "{}", ran.stderr);
     assert_eq!(everywhere(&sandbox, "rows_refused", "SELECT COUNT(*) FROM DB.t").await, ["10"; 3]);

@@ -10,9 +10,10 @@ use std::time::Duration;
 pub(super) const LOGIN_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// How the journal's sessions are set up. Texts are quoted for a mode without NO_BACKSLASH_ESCAPES; its tables must be
-/// made on every node, and a row that does not fit must be an error, whatever the server's globals say.
+/// made on every node, and a row that does not fit must be an error, whatever the server's globals say. Without
+/// `unique_checks`, the first row of a table could begin a bulk insert, which InnoDB rolls back without an error.
 const SETTINGS: &str = "SET SESSION sql_mode = 'STRICT_ALL_TABLES', wsrep_OSU_method = 'TOI', innodb_lock_wait_timeout = 5, \
-    lock_wait_timeout = 5";
+    lock_wait_timeout = 5, unique_checks = 1";
 
 /// The key under which the journal's sessions are pooled.
 pub(super) const POOL_KEY: &str = "journal";

@@ -3,6 +3,7 @@
 use super::connection::LOGIN_TIMEOUT;
 use super::{Journal, NewRun, RETRIES, WriteError, is_conflict, sql_literal, sql_literal_list};
 use crate::cluster::lease::{Holder, LeaseRow};
+use crate::cluster::transaction::{BEGIN_SQL, commit_sql, lost_abort_as_conflict};
 use crate::cluster::{ClusterError, quote_text};
 use crate::run::{RunKind, RunState};
 use crate::stored;
@@ -129,7 +130,7 @@ impl Journal {
         };
         let passes = new.is_some_and(|new| new.kind == RunKind::Apply) && seen.can_be_overtaken();
         let set_aside = if passes { self.set_holder_aside_sql(seen) } else { String::new() };
-        format!("START TRANSACTION; {set_aside}{change}; COMMIT; {}", LeaseRow::query(db))
+        commit_sql(&format!("{BEGIN_SQL}; {set_aside}{change}"), &LeaseRow::query(db))
     }
 
     /// Runs a transaction whose last statement reads the lease.
@@ -153,9 +154,9 @@ impl Journal {
             Err(error) => {
                 if session.is_usable() {
                     // What follows an error is not run, so the transaction may still be open.
-                    session.execute("ROLLBACK", Some(Duration::from_secs(10))).await?;
+                    session.roll_back().await?;
                 }
-                Err(error)
+                Err(lost_abort_as_conflict(error))
             }
         }
     }
@@ -165,14 +166,15 @@ impl Journal {
     pub(super) async fn write_as_holder(&mut self, token: u64, sql: &str) -> Result<(), WriteError> {
         let held = std::mem::take(&mut self.held);
         let ours = format!("name = 'cluster' AND token = {token}");
-        // Between two statements the server can abort the transaction without an error. The beat has not moved then.
-        let statement = format!(
-            "START TRANSACTION; UPDATE {db}.lease SET beat = (@beat := beat + 1) WHERE {ours}; {held}{sql}; COMMIT; \
-             IF EXISTS (SELECT 1 FROM {db}.lease WHERE {ours} AND beat < @beat) THEN \
+        let db = &self.database;
+        let write = format!("{BEGIN_SQL}; UPDATE {db}.lease SET beat = (@beat := beat + 1) WHERE {ours}; {held}{sql}");
+        // The beat has not moved if the server has lost an abort just before the COMMIT.
+        let read_back = format!(
+            "IF EXISTS (SELECT 1 FROM {db}.lease WHERE {ours} AND beat < @beat) THEN \
              SIGNAL SQLSTATE '40001' SET MYSQL_ERRNO = 1213, MESSAGE_TEXT = 'The write was aborted'; END IF; {}",
-            LeaseRow::query(&self.database),
-            db = self.database,
+            LeaseRow::query(db),
         );
+        let statement = commit_sql(&write, &read_back);
         let mut last = None;
         for attempt in 0..RETRIES {
             match self.transaction(&statement).await {

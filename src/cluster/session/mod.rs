@@ -7,6 +7,7 @@ mod ddl_guard;
 pub(super) mod locking;
 mod pipeline;
 pub(super) mod pool;
+pub(crate) mod transaction;
 
 use std::future::Future;
 use std::sync::Arc;
@@ -222,18 +223,6 @@ impl Session {
     pub async fn execute(&mut self, sql: &str, limit: Option<Duration>) -> Result<Outcome, ClusterError> {
         self.check_for_ddl(sql)?;
         self.execute_ddl(None, sql, limit).await
-    }
-
-    /// Rolls the open transaction back. If an applier has aborted it since its last statement, the server answers with
-    /// error 1213, which is no failure here.
-    ///
-    /// # Errors
-    /// As [`Session::query`].
-    pub async fn roll_back(&mut self) -> Result<(), ClusterError> {
-        match self.query("ROLLBACK").await {
-            Err(error) if error.code() == Some(server_error::LOCK_DEADLOCK) => Ok(()),
-            answer => answer.map(drop),
-        }
     }
 
     /// Makes this session refuse DDL, so that none reaches a node past the code that makes it safe.

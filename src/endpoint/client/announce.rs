@@ -39,6 +39,8 @@ pub(super) struct Announcements {
     is_commit_announced: bool,
     /// The digest of the running statement, if the engine wants to see its rows before they commit.
     fill: Option<String>,
+    /// The NOW() of the running statement, if it copies rows by their age, or removes such rows.
+    pub(super) clock: Option<u64>,
 }
 
 impl Announcements {
@@ -59,7 +61,7 @@ impl Announcements {
 
     /// A statement has ended.
     pub(super) fn follow(&mut self, has_failed: bool) {
-        self.fill = None;
+        (self.fill, self.clock) = (None, None);
         if std::mem::take(&mut self.is_running) && has_failed {
             self.open.pop();
         }
@@ -104,7 +106,7 @@ impl Client {
         asked: &Intent,
         home: Option<&str>,
     ) -> io::Result<Option<Reply>> {
-        self.announcements.fill = None;
+        (self.announcements.fill, self.announcements.clock) = (None, None);
         let short = abridged(text, self.dialect);
         let Some(has_values) = self.announcements.count(&shape_of(&short, self.dialect)) else { return Ok(None) };
         let tree = crate::ddl::parse(&short, self.dialect);
@@ -128,6 +130,7 @@ impl Client {
         if let Some(answer) = answer.as_ref().filter(|answer| answer.error.is_none()) {
             // Under LOCK TABLES the engine could not read the rows, and a fence keeps clients away.
             self.announcements.fill = (answer.wants_to_see_rows && self.locks.is_none()).then(|| digest.clone());
+            self.announcements.clock = answer.clock;
             self.announcements.open.push(Committed { digest, is_sure: true });
             (self.announcements.is_running, self.announcements.is_commit_announced) = (true, false);
             if self.backend.lock().await.autocommits() {

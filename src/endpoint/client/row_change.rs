@@ -215,7 +215,10 @@ impl Client {
             && backend.autocommits()
             && backend.ask("SET SESSION autocommit = 0").await?.error.is_none();
         let began = Instant::now();
-        let reply = backend.forward(sent.command, Kind::Results).await?;
+        let reply = match self.announcements.clock {
+            Some(time) => backend.forward_at(sent.command, time).await?,
+            None => backend.forward(sent.command, Kind::Results).await?,
+        };
         drop(backend);
         if reply.has_lost_conflict() {
             self.transaction.forget_rows();

@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use super::context::current_pass::CurrentPass;
-use super::context::migration_session::{MigrationSession, text_not_journaled_error};
+use super::context::migration_session::{ALLOWS_BULK_INSERT, MigrationSession, text_not_journaled_error};
 use super::context::tool_request::ToolRequest;
 use super::context::{Context, failed_by};
 use super::nodes::Nodes;
@@ -43,10 +43,24 @@ fn is_set_by_constants(plan: &Plan, done: usize, name: &str) -> bool {
 impl MigrationSession {
     /// The queries `then` are sent ahead.
     async fn new(plan: &Plan, mut session: Session, then: &[&str]) -> Result<Self, ClusterError> {
-        let own = format!("SET {OWN_SESSION_VARIABLE} = 1");
+        let own = format!("SET {OWN_SESSION_VARIABLE} = 1; SELECT {ALLOWS_BULK_INSERT}");
         session.send_ahead(&[&[own.as_str()][..], then].concat()).await?;
-        session.query(&own).await?;
-        Ok(Self { session, dialect: plan.dialect(), database: None, done: 0, row_count: 0, charset: None, owes: None })
+        let allows_bulk_insert = session.query(&own).await?.scalar()? == Some(true);
+        let mut new = Self {
+            session,
+            dialect: plan.dialect(),
+            database: None,
+            done: 0,
+            row_count: 0,
+            charset: None,
+            owes: None,
+            forces_unique_checks: false,
+            shares_clock: false,
+        };
+        if allows_bulk_insert {
+            new.prevent_bulk_insert().await?;
+        }
+        Ok(new)
     }
 
     /// Opens a separate session with the default database and the settings of a statement.
@@ -89,10 +103,8 @@ impl MigrationSession {
             // This query also checks that the connection is alive.
             let first = open.owes.take().unwrap_or("DO 0");
             let has_steps = |up_to: usize| {
-                cx.plan
-                    .statements
-                    .iter()
-                    .any(|one| one.index > open.done && one.index <= up_to && !one.source.steps.is_empty())
+                let ahead = &cx.plan.statements[cx.plan.statements.partition_point(|one| one.index <= open.done)..];
+                ahead.iter().take_while(|one| one.index <= up_to).any(|one| !one.source.steps.is_empty())
             };
             let statement = statement.filter(|statement| !has_steps(statement.index));
             let database = statement

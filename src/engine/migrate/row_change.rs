@@ -10,6 +10,7 @@ use super::tool_session::{
     ClientAccount, broken_session_failure, triggers_use_session_identity, values_of, why_only_in_own_session,
 };
 use crate::ddl::ast::Kind;
+use crate::dml::timestamp_setting;
 use crate::endpoint::{Change, Committed, Endpoint, Reply, Stall, WriteSet, digest};
 use crate::engine::apply::context::tool_request::ToolRequest;
 use crate::engine::runtime::reporter::{Listener, report_without_run};
@@ -144,8 +145,9 @@ impl Migration<'_> {
             (self.sources.fill_of(&digest), early.as_ref().and_then(|early| fill_to_reset(&planned.plan, &early.id)));
         let (has_source, can_be_reset) = (of_source.is_some(), to_reset.is_some());
         let fill = of_source.or(to_reset);
+        let clock = self.sources.clock_of(&digest).map(|time| format!(", {}", timestamp_setting(time)));
         let request = ToolRequest {
-            values: Some(values.script),
+            values: Some(values.script + &clock.unwrap_or_default()),
             // Only chunks take fingerprints before a client can write over the fill's values.
             takes_chunks: change.was_too_large || fill.is_some(),
             fill: fill.clone(),

@@ -72,6 +72,7 @@ impl Analysis {
             trial,
             reset,
             runs_trigger,
+            reads_other_rows,
             ..
         } = protection;
         self.backfill.watches = watches;
@@ -86,6 +87,7 @@ impl Analysis {
         rows.parts.iter_mut().for_each(|parts| parts.fails_alike &= !runs_trigger);
         rows.unwritten = if sets_several || runs_trigger { unwritten } else { Default::default() };
         rows.needs_fence = shape.is_none() && self.backfill.watches.iter().any(WantedWatch::is_for_chunks);
+        rows.own_isolation |= reads_other_rows && rows.parts.is_some() && !rows.locks_source;
         rows.archives = shape == Some(OnlineShape::Archiving);
         (rows.uncopied, rows.trial, rows.reset, rows.fires_triggers) = (uncopied, trial, reset, runs_trigger);
     }
@@ -189,7 +191,8 @@ impl<'c> StatementAnalyzer<'c> {
 
     pub(crate) fn end(mut self) -> Vec<Analysis> {
         self.end_session();
-        backfill::group_into_transactions(&mut self.analyses);
+        backfill::assign_transactions(&mut self.analyses);
+        self.history.share_clocks(&mut self.analyses);
         backfill::fence_locked_tables(&mut self.analyses, self.history.today());
         backfill::key_gaps::fence_key_gaps(&mut self.analyses, self.history.today());
         backfill::trigger_gaps::protect(&mut self.analyses, &self.programs);

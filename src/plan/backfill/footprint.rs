@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use super::trigger_assignments::assigned_by_trigger;
 use crate::ddl::ast::{Kind, ReferentialAction, Statement};
 use crate::ddl::model::{Catalog, ForeignKey, Lookup, Table};
-use crate::dml::Verb;
+use crate::dml::{Verb, reads_clock};
 use crate::sql::{Dialect, TableName, TokenKind, tokens};
 use crate::usage::{Program, Thing, Use, Uses, lower};
 use crate::verify::ObjectKind;
@@ -73,6 +73,8 @@ pub(crate) struct RowFootprint {
     /// Those of them that are no cascades.
     pub(crate) written_by_programs: BTreeSet<(TableName, Verb)>,
     pub(crate) runs_trigger: bool,
+    /// A view or a routine reads the clock.
+    pub(crate) reads_clock: bool,
     /// A trigger or routine draws from a sequence, or uses a variable. ROLLBACK undoes neither.
     pub(crate) outlasts_rollback: bool,
     /// The columns that those triggers may assign in the rows for which they run.
@@ -147,6 +149,7 @@ impl RowFootprint {
             more.written.extend(verbs.flat_map(|(_, verb)| more.tables.iter().map(|table| (table.clone(), *verb))));
         }
         self.runs_trigger |= program.on.is_some();
+        self.reads_clock |= program.on.is_none() && reads_clock(&program.text, program.dialect);
         self.outlasts_rollback |= tokens(&program.text, program.dialect).iter().any(|token| {
             let is_user_variable = token.kind == TokenKind::Variable && !token.text(&program.text).starts_with("@@");
             is_user_variable || token.is_any(&program.text, &SEQUENCE_WORDS)

@@ -16,7 +16,9 @@ use super::transactions::tables;
 use crate::ddl::KEPT_PREFIX;
 use crate::ddl::ast::{Kind, Statement};
 use crate::ddl::model::{Applied, Catalog, Column, Lookup, Table};
-use crate::dml::{Change, Chunks, Selection, UpdateShape, Verb, deletes_only_listed, updated_columns};
+use crate::dml::{
+    Change, Chunks, Selection, UpdateShape, Verb, deletes_only_listed, selects_by_clock, updated_columns,
+};
 use crate::plan::FillReset;
 use crate::plan::facts::TableName;
 use crate::plan::shadow_table::parent_of;
@@ -49,6 +51,8 @@ pub(crate) struct RowHistory {
     pub(super) made_before: NewNames,
     /// What the last statement has removed, each with the number of an earlier one that has read it.
     pub(in crate::plan) exposed: Vec<(Removed, usize)>,
+    /// The numbers of each copy and later row change that must see the same time.
+    pub(super) same_clock: Vec<(usize, usize)>,
 }
 
 /// The tables and columns that a migration has made so far. A tool's next statement is planned alone, and gets them in this form.
@@ -87,6 +91,8 @@ pub(crate) struct Protection {
     pub(crate) trial: Trial,
     pub(crate) reset: Option<FillReset>,
     pub(crate) runs_trigger: bool,
+    /// It, or a trigger, may read another row than the one that it writes.
+    pub(crate) reads_other_rows: bool,
     /// It may change a table that it does not name: through a view, a program or a cascade.
     pub(crate) reaches_others: bool,
 }
@@ -107,6 +113,7 @@ impl RowHistory {
             unfilled: Unfilled::default(),
             made_before: NewNames::default(),
             exposed: Vec::new(),
+            same_clock: Vec::new(),
         }
     }
 
@@ -185,6 +192,7 @@ impl RowHistory {
 
         let removed = self.overwritten_by(&new, catalog);
         self.note_exposures(&removed, Some(&new));
+        self.note_copies_by_clock(&removed, &new);
         let mut watches = self.watches_before_removal(analysis.index, &removed, Some(&new));
         watches.extend(self.watch_for_target(&new));
         watches.extend(self.fences_for_reliance(&new));
@@ -205,6 +213,7 @@ impl RowHistory {
                 .filter(|_| !is_stamped)
                 .and_then(|(name, table)| self.reset_of(&new, name, table)),
             runs_trigger: new.footprint.runs_trigger,
+            reads_other_rows: new.footprint.runs_trigger || change.is_none_or(|it| it.named.len() > 1),
             reaches_others: !new.footprint.side_effects.is_empty() || new.footprint.read_tables().is_none(),
             shape: None,
             watches,
@@ -291,6 +300,10 @@ impl RowHistory {
             is_row_local: change.is_some_and(is_row_local) && footprint.side_effects.is_empty(),
             is_selective,
             copies_rows: change.is_some_and(|change| change.verb.inserts() && !change.lists),
+            // A loop in a procedure may wait for the time to pass, so its clock is never stopped.
+            selects_by_clock: !is_routine
+                && change.is_some_and(|it| !it.lists)
+                && (footprint.reads_clock || selects_by_clock(sql, dialect)),
             lists: change.map(|change| self.deletion_list_tables(analysis, change, catalog)).unwrap_or_default(),
             footprint,
             inputs,
@@ -337,12 +350,14 @@ impl RowHistory {
         let tables: Vec<TableName> = analysis.effect.names.iter().map(lower).collect();
         let mut directly = uses(query, &reading);
         directly.written.extend(tables.iter().map(|table| (table.clone(), Verb::Insert)));
+        let footprint = RowFootprint::of(directly, &self.programs, catalog);
         let change = RowChange {
             statement: analysis.index,
             verb: Some(Verb::Insert),
             tables,
             copies_rows: true,
-            footprint: RowFootprint::of(directly, &self.programs, catalog),
+            selects_by_clock: footprint.reads_clock || selects_by_clock(query, analysis.dialect),
+            footprint,
             ..RowChange::default()
         };
         self.unfilled.follow(&change);

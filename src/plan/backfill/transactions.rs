@@ -232,50 +232,28 @@ pub(crate) fn needs(change: &Change, database: Option<&str>) -> Vec<Need> {
     changes.chain(reads).collect()
 }
 
-/// The most statements, and the most bytes of SQL, that are batched into one transaction of small row changes.
-const MAX_BATCH_COUNT_AND_BYTES: (usize, usize) = (200, 1 << 20);
-
-/// Groups row changes into transactions. Adjacent small ones share one, because each transaction costs a check of all nodes.
-pub(crate) fn group_into_transactions(analyses: &mut [Analysis]) {
+/// Gives each row change its transaction. That is the one which the file has begun. Under autocommit each statement has its own,
+/// and only the two statements of an archiving share one.
+pub(crate) fn assign_transactions(analyses: &mut [Analysis]) {
     let ends = |analysis: &Analysis| matches!(analysis.role, StatementRole::Change | StatementRole::Unsupported(_));
     for session in analyses.split_mut(ends) {
-        let mut last = None;
-        for analysis in session.iter_mut() {
-            let (index, few, length) = (analysis.index, analysis.backfill.few, analysis.source.sql.len());
+        let (mut unit, mut last_open) = (0, None);
+        for analysis in session {
             let Some(rows) = &mut analysis.backfill.rows else { continue };
             let open = rows.transaction;
-            let mut unit = Unit { index, open, few: few && open.is_none() && rows.routine.is_none(), count: 1, length };
-            if let Some(last) = last.take().filter(|last: &Unit| rows.archives || last.shares_transaction_with(&unit)) {
-                unit = Unit { index: last.index, count: last.count + 1, length: last.length + length, ..unit };
+            let goes_on = rows.archives && unit > 0 || open.is_some() && open == last_open;
+            if !goes_on {
+                unit = analysis.index;
             }
-            rows.unit = unit.index;
+            (rows.unit, last_open) = (unit, open);
             // No chunks inside the user's own transaction: each chunk commits by itself.
             if open.is_some() {
                 rows.parts = None;
             }
-            if open.is_some_and(|first| first == unit.index) {
+            if open == Some(unit) {
                 analysis.backfill.whole.get_or_insert_with(|| "autocommit is off".to_owned());
             }
-            last = Some(unit);
         }
-    }
-}
-
-/// A group of row changes that run in one transaction, while it is being collected.
-struct Unit {
-    index: usize,
-    open: Option<usize>,
-    few: bool,
-    count: usize,
-    length: usize,
-}
-
-impl Unit {
-    /// Whether the next statement belongs to the same transaction.
-    fn shares_transaction_with(&self, next: &Self) -> bool {
-        let begun = self.open.is_some() && self.open == next.open;
-        let small = self.count < MAX_BATCH_COUNT_AND_BYTES.0 && self.length + next.length < MAX_BATCH_COUNT_AND_BYTES.1;
-        begun || (self.few && next.few && small)
     }
 }
 

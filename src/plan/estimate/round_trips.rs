@@ -15,7 +15,7 @@ const TRIPS_PER_RUN: f64 = 10.0;
 const TRIPS_PER_TOI_STATEMENT: f64 = 8.0;
 const TRIPS_PER_NODE_TURN: f64 = 60.0;
 const TRIPS_PER_TRANSACTION: f64 = 14.0;
-const TRIPS_PER_TRANSACTION_IN_BATCH: f64 = 5.0;
+const TRIPS_PER_TRANSACTION_IN_BATCH: f64 = 3.0;
 /// The share of those that wait for the other nodes: commits, DDL and causal reads.
 const REPLICATED_TRIP_SHARE: f64 = 0.7;
 /// Round trips of a chunk besides its commit: of a backfill, and those of a copy that do not overlap.

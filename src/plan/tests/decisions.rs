@@ -8,9 +8,9 @@ fn last(sql: &str) -> PlannedStatement {
 }
 
 #[test]
-fn row_changes_share_a_transaction_if_the_user_began_one_or_they_are_small() {
+fn row_changes_share_a_transaction_only_if_the_user_began_one() {
     for (sql, units) in [
-        ("SEED; SEED", 1),
+        ("SEED; SEED", 2),
         ("SEED; UPDATE t SET a = 1; SEED", 3),
         ("BEGIN; SEED; SEED; COMMIT", 1),
         ("BEGIN; SEED; COMMIT; BEGIN; SEED; COMMIT", 2),

@@ -46,6 +46,8 @@ pub(in crate::plan) struct RowChange {
     pub(in crate::plan) is_selective: bool,
     /// An INSERT or REPLACE of the rows of a query.
     pub(in crate::plan) copies_rows: bool,
+    /// The present time decides which rows it takes.
+    pub(in crate::plan) selects_by_clock: bool,
     /// The migration's own lists of keys, to whose rows this DELETE is restricted.
     pub(in crate::plan) lists: Vec<TableName>,
     pub(in crate::plan) footprint: RowFootprint,

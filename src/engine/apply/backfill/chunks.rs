@@ -1,7 +1,7 @@
 //! Runs one backfill statement in chunks along the primary key.
 //!
-//! A chunk takes four round trips. Two lock and change the rows. The third advances the progress mark and finds the end
-//! of the next chunk. The last commits, which depends on those answers.
+//! A chunk takes four round trips. Two lock and change the rows. The third finds the end of the next chunk.
+//! The last advances the progress mark, and commits.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -17,9 +17,11 @@ use super::scope::Scope;
 use super::throttle::Throttle;
 use super::walk::KeyWalk;
 use super::{
-    Count, PROGRESS_INTERVAL, WSREP_ON_QUERY, begin_sql, lock_rows, needs_session_state, report_started, row_lock_query,
+    Count, PROGRESS_INTERVAL, REPEATABLE_READ_SQL, clock, is_lock_conflict, needs_session_state, report_started,
+    rows_clause,
 };
 use crate::cluster::journal::take_transaction_id;
+use crate::cluster::transaction::BEGIN_SQL;
 use crate::cluster::{ClusterError, Outcome, Rows, Session};
 use crate::dml::{Chunks, Head, Verb};
 use crate::engine::apply::context::Context;
@@ -70,15 +72,21 @@ pub(super) async fn run_in(
         }
     }
     // All chunks share one NOW(), as a single statement would. Not with ON UPDATE timestamps or triggers: time must not go back.
-    let shares_time = !parts.stamps && triggers(&mut cx.nodes, &parts.table).await?.is_empty();
-    if shares_time {
+    let mut shares_time = !parts.stamps && triggers(&mut cx.nodes, &parts.table).await?.is_empty();
+    let clock_of = statement.rows().and_then(|rows| rows.clock_of);
+    // The chunks of an archiving copy what they delete at any time, so they need only the clock of an earlier statement.
+    if clock_of.is_some() && clock_of != copied_first.map(|insert| insert.index) {
+        clock::stop_if_shared(cx, open, marks, statement).await?;
+        shares_time = true;
+    } else if shares_time {
         open.session.query(&format!("SET SESSION timestamp = {}", mark.began)).await?;
     }
+    open.shares_clock |= copied_first.is_some();
     let (mut done, mut count) = (mark.done, Count::of(&mark));
     let walk = Box::pin(scope.walk(&mut cx.nodes, cx.plan, open, (mark.upto, mark.last))).await?;
     let (mut start, locking) =
-        (ChunkStart::of(open, statement, cx.nodes.speller.home()), row_lock_query(cx.plan, statement, true));
-    start.begin = begin_sql(copied_first.unwrap_or(statement), true, "START TRANSACTION");
+        (ChunkStart::of(open, statement, cx.nodes.speller.home()), row_lock_query(cx.plan, statement));
+    start.begin = begin_sql(copied_first.unwrap_or(statement));
     // A replay after the chunks changes rows again, and its triggers have seen the values of clients.
     let is_final = walk.last_done_key().is_none() && !statement.watches.iter().any(|watch| watch.ends_after_rows);
     let (fill, known) = (cx.request.fill.clone().filter(|_| is_final), cx.request.fingerprints.clone());
@@ -124,7 +132,7 @@ pub(super) async fn run_in(
             false => throttle.wait(cx, &mut open.session).await,
         }
     }
-    open.session.query("SET SESSION timestamp = DEFAULT").await?;
+    clock::restart(open).await?;
     if divided.recorder.is_some() {
         cx.request.filled.set(divided.fingerprints);
     }
@@ -151,6 +159,32 @@ async fn first_mark(
     marks.read(&mut open.session).await
 }
 
+/// The SQL that begins a chunk. One that reads only the rows which it writes runs in READ COMMITTED. That avoids gap locks, for which
+/// clients on other nodes would keep aborting it, and for which INSERTs would wait. Any other needs the locks of the session's level.
+fn begin_sql(statement: &PlannedStatement) -> String {
+    let level = match statement.rows() {
+        Some(rows) if rows.own_isolation => "",
+        Some(rows) if rows.locks_source => REPEATABLE_READ_SQL,
+        _ => "SET TRANSACTION ISOLATION LEVEL READ COMMITTED; ",
+    };
+    format!("{level}{BEGIN_SQL}")
+}
+
+/// The query that locks the rows of an UPDATE's chunk first, if the table has an ON UPDATE timestamp. That timestamp is the statement's
+/// start time, so without the lock it could go backwards on a row that a client changes meanwhile.
+fn row_lock_query(plan: &Plan, statement: &PlannedStatement) -> Option<String> {
+    let parts = statement.rows()?.parts.as_ref().filter(|parts| parts.stamps)?;
+    Some(format!("SELECT COUNT(*) {}", rows_clause(plan, statement, parts, true)?))
+}
+
+async fn lock_rows(session: &mut Session, sql: &str) -> Result<(), ClusterError> {
+    match session.execute(sql, None).await {
+        // Ignore an error in the WHERE condition here: the statement itself will report it.
+        Err(error) if error.code().is_some() && !is_lock_conflict(&error) => Ok(()),
+        locked => locked.map(drop),
+    }
+}
+
 /// How the chunks of a statement begin their transactions. An UPDATE or DELETE gets its rows locked first, so that it
 /// [gives way to clients](KeyWalk::fails_on_locked_row). The statement itself keeps its timeout: IGNORE or a trigger's handler
 /// could swallow the error.
@@ -166,7 +200,7 @@ impl ChunkStart {
     pub(super) fn of(open: &MigrationSession, statement: &PlannedStatement, home: &str) -> Self {
         let verb = Head::read(&statement.execute, open.dialect).map(|head| head.verb);
         Self {
-            begin: begin_sql(statement, true, "START TRANSACTION"),
+            begin: begin_sql(statement),
             takes_id: take_transaction_id(home),
             changes_walked_rows: matches!(verb, Some(Verb::Update | Verb::Delete)),
             reads_utf8: open.reads_utf8(),
@@ -174,8 +208,6 @@ impl ChunkStart {
     }
 
     /// Begins the next chunk after the statements `before`. Returns the number of its rows, if it has locked them.
-    ///
-    /// The lock ends its request: between two statements the server can lose an abort, and the chunk would commit by itself.
     pub(super) async fn send(
         &self,
         before: &str,
@@ -235,17 +267,15 @@ impl Divided<'_> {
             Some(it) => it.fingerprints(&mut open.session, &it.range(from, &end), &clients_rows).await?,
             None => Vec::new(),
         };
-        let advance = self.marks.advance_sql(from, Some(&end), outcome.affected_rows, is_last);
-        let find_next = self.walk.look_ahead_query(&end);
-        open.session.send_ahead(&[&advance, &find_next, WSREP_ON_QUERY]).await?;
-        self.marks.advance(&mut open.session, from, Some(&end), outcome.affected_rows, is_last).await?;
-        let next_end = keys_in(&open.session.query(&find_next).await?)?.pop();
+        let next_end = keys_in(&open.session.query(&self.walk.look_ahead_query(&end)).await?)?.pop();
         open.row_count = if is_last { i64::try_from(total.changed).unwrap_or(i64::MAX) } else { self.row_count };
         if is_last || before.changed == 0 && total.changed > 0 {
             open.save(cx).await?;
         }
         let began = Instant::now();
-        self.marks.commit(&cx.watcher.fence, &mut open.session, Some(&end)).await?;
+        self.marks
+            .commit(&cx.watcher.fence, &mut open.session, (from, Some(&end)), outcome.affected_rows, is_last)
+            .await?;
         self.walk.size.time.note_commit(began.elapsed());
         self.walk.take_ahead(next_end);
         self.fingerprints.extend(fingerprints);

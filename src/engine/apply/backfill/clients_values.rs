@@ -84,7 +84,7 @@ pub(super) fn without_copied_rows(statement: &PlannedStatement) -> PlannedStatem
     if let Execution::Rows { rows } = &mut statement.execution
         && let (Some(parts), Some(_)) = (&mut rows.parts, &rows.uncopied)
     {
-        (parts.only_where, rows.locks_source) = (rows.uncopied.take(), true);
+        (parts.only_where, rows.locks_source, rows.own_isolation) = (rows.uncopied.take(), true, false);
     }
     statement
 }

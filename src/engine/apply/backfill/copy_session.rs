@@ -11,6 +11,7 @@ use super::OWN_WRITE_TIMEOUT;
 use super::ranges::{Key, keys};
 use super::walk::{KeyWalk, without_lock_wait};
 use crate::cluster::journal::take_transaction_id;
+use crate::cluster::transaction::BEGIN_SQL;
 use crate::cluster::{ClusterError, Session};
 use crate::dml::Chunks;
 use crate::engine::apply::context::migration_session::MigrationSession;
@@ -125,12 +126,12 @@ impl CopySession {
             }
         }
         // The slow way locks the rows, and looks each one up. An error is then about a row that really needs copying.
-        self.session.query_all(&format!("START TRANSACTION; {}", self.takes_id)).await?;
+        self.session.query_all(&format!("{BEGIN_SQL}; {}", self.takes_id)).await?;
         let mut inserted = 0;
         for sql in self.copy.insert_missing(wanted) {
             inserted = self.session.execute(&chunk.statement(sql), Some(OWN_WRITE_TIMEOUT)).await?.affected_rows;
         }
-        self.session.execute("COMMIT", Some(OWN_WRITE_TIMEOUT)).await?;
+        self.session.commit(OWN_WRITE_TIMEOUT).await?;
         Ok(inserted)
     }
 }

@@ -2,7 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use super::{OWN_WRITE_TIMEOUT, check_before_commit};
+use super::{OWN_WRITE_TIMEOUT, check_wsrep_on};
+use crate::cluster::transaction::{commit_sql, lost_abort_as_conflict};
 use crate::cluster::{ClusterError, Rows, Session};
 use crate::engine::apply::context::Context;
 use crate::engine::apply::context::fence::Fence;
@@ -25,7 +26,7 @@ pub(super) struct Mark {
 }
 
 impl Mark {
-    /// The index of the statement at which a partly committed group of statements resumes.
+    /// The index of the statement at which a partly committed group of statements resumes. Only runs up to format 10 have those.
     pub(super) fn next_statement(&self) -> Option<usize> {
         self.upto.as_ref()?.first()?.parse().ok()
     }
@@ -89,30 +90,33 @@ impl Marks {
         }))
     }
 
-    /// Inserts the progress mark. For a chunked statement, `last` is the table's current highest key.
-    pub(super) async fn begin(&self, session: &mut Session, last: Option<&[String]>) -> Result<(), ClusterError> {
-        self.begin_after("", session, last).await
+    /// The query for the time at which the first row change from `unit` on began. One that had no rows may have no mark.
+    pub(super) fn first_time_from_sql(&self, unit: usize) -> String {
+        format!("SELECT began FROM {} WHERE run = {} AND unit >= {unit} ORDER BY unit LIMIT 1", self.table, self.run)
     }
 
-    /// The same in one request with the statements `before`, each of which ends with a semicolon.
-    pub(super) async fn begin_after(
-        &self,
-        before: &str,
-        session: &mut Session,
-        last: Option<&[String]>,
-    ) -> Result<(), ClusterError> {
+    /// Inserts the progress mark. For a chunked statement, `last` is the table's current highest key.
+    pub(super) async fn begin(&self, session: &mut Session, last: Option<&[String]>) -> Result<(), ClusterError> {
+        Self::send_begin(session, &self.begin_sql(last)).await
+    }
+
+    pub(super) fn begin_sql(&self, last: Option<&[String]>) -> String {
         let (Self { table, run, unit }, last) = (self, json(last));
-        let sql = format!(
-            "{before}INSERT INTO {table} (run, unit, done, last, began, changed) \
+        format!(
+            "INSERT INTO {table} (run, unit, done, last, began, changed) \
              VALUES ({run}, {unit}, 0, {last}, UNIX_TIMESTAMP(NOW(6)), 0)"
-        );
-        match session.query(&sql).await {
+        )
+    }
+
+    /// Sends a request that may end with [`Self::begin_sql`].
+    pub(super) async fn send_begin(session: &mut Session, sql: &str) -> Result<(), ClusterError> {
+        match session.query(sql).await {
             Err(error) if error.code() == Some(server_error::DUP_ENTRY) => Err(mark_moved_error(session)),
             written => written.map(drop),
         }
     }
 
-    /// Advances the mark from `from` to `to` inside the transaction that changed `rows` rows. Rolls back if the mark has moved.
+    /// Advances the mark outside a transaction, after `rows` more rows are committed.
     pub(super) async fn advance(
         &self,
         session: &mut Session,
@@ -121,11 +125,11 @@ impl Marks {
         rows: u64,
         done: bool,
     ) -> Result<(), ClusterError> {
-        let counted = session.query_all_within(&self.advance_sql(from, to, rows, done), OWN_WRITE_TIMEOUT).await?;
+        let sql = format!("{}; SELECT ROW_COUNT() LIMIT 1", self.advance_sql(from, to, rows, done));
+        let counted = session.query_all_within(&sql, OWN_WRITE_TIMEOUT).await?;
         if counted.first().map(Rows::scalar::<i64>).transpose()?.flatten() == Some(1) {
             return Ok(());
         }
-        session.roll_back().await?;
         Err(mark_moved_error(session))
     }
 
@@ -141,28 +145,37 @@ impl Marks {
         Ok(quickest)
     }
 
-    /// Commits a transaction that has advanced the mark `to` a position, or to none when it is done. The mark is read
-    /// back, because the server can lose an abort between the statements of a request, and COMMIT succeeds then.
+    /// Advances the mark `from` one position `to` the next, and commits it with the `rows` of the open transaction, in one request.
+    /// After an error the caller must roll back, or close the session.
     pub(super) async fn commit(
         &self,
         fence: &Fence,
         session: &mut Session,
-        to: Option<&[String]>,
+        (from, to): (Option<&[String]>, Option<&[String]>),
+        rows: u64,
+        done: bool,
     ) -> Result<(), ClusterError> {
-        check_before_commit(fence, session).await?;
-        let sets = session.query_all_within(&format!("COMMIT; {}; COMMIT", self.query()), OWN_WRITE_TIMEOUT).await?;
+        const GUARD: &str = "IF ROW_COUNT() <> 1 OR @@SESSION.wsrep_on = 0 THEN SIGNAL SQLSTATE '45000'; END IF";
+        fence.check().await?;
+        let sql = commit_sql(&format!("{}; {GUARD}", self.advance_sql(from, to, rows, done)), &self.query());
+        let sets = match session.query_all_within(&sql, OWN_WRITE_TIMEOUT).await {
+            Err(error) if error.code() == Some(server_error::SIGNAL_EXCEPTION) => {
+                check_wsrep_on(session).await?;
+                return Err(mark_moved_error(session));
+            }
+            answer => answer.map_err(lost_abort_as_conflict)?,
+        };
         match sets.last().map(Self::found_in).transpose()?.flatten() {
-            Some(mark) if mark.upto.as_deref() == to => Ok(()),
+            Some(mark) if mark.upto.as_deref() == to && mark.done == done => Ok(()),
             _ => Err(mark_moved_error(session)),
         }
     }
 
-    /// What [`Self::advance`] sends, so that it can be sent ahead.
-    pub(super) fn advance_sql(&self, from: Option<&[String]>, to: Option<&[String]>, rows: u64, done: bool) -> String {
+    fn advance_sql(&self, from: Option<&[String]>, to: Option<&[String]>, rows: u64, done: bool) -> String {
         let (Self { table, run, unit }, from, to, done) = (self, json(from), json(to), u8::from(done));
         format!(
             "UPDATE {table} SET upto = {to}, done = {done}, changed = changed + {rows} WHERE run = {run} AND unit = {unit} AND \
-             upto <=> {from} AND done = 0; SELECT ROW_COUNT() LIMIT 1"
+             upto <=> {from} AND done = 0"
         )
     }
 }

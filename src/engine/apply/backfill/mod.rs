@@ -25,6 +25,7 @@ pub(super) mod cells;
 pub(crate) mod chunk_size;
 mod chunks;
 mod clients_values;
+mod clock;
 mod copy_session;
 mod duplicates;
 mod history;
@@ -58,8 +59,9 @@ use super::context::fence::Fence;
 use super::context::migration_session::{MigrationSession, TEXT_NOT_JOURNALED};
 use super::context::tool_request::RowsLeft;
 use super::step::standby_fence;
+use crate::cluster::transaction::BEGIN_SQL;
 use crate::cluster::{ClusterError, Outcome, Session};
-use crate::dml::{Chunks, Head, Verb, updated_rows_clause};
+use crate::dml::{Chunks, updated_rows_clause};
 use crate::engine::runtime::reporter::Reporter;
 use crate::event::Event;
 use crate::plan::{MAX_ROWS_PER_TRANSACTION, Plan, PlannedStatement, RowWork};
@@ -73,10 +75,10 @@ const UNCHUNKED_ATTEMPTS: u32 = 2;
 /// The most rows that run as one transaction if the plan sets no limit.
 const DEFAULT_MAX_UNCHUNKED_ROWS: u64 = MAX_ROWS_PER_TRANSACTION / 10;
 
+const REPEATABLE_READ_SQL: &str = "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; ";
+
 /// How long a write of the program's own may go unanswered. Somebody's DDL in TOI holds up its commit.
 const OWN_WRITE_TIMEOUT: Duration = Duration::from_secs(3600);
-/// What [`check_before_commit`] asks.
-const WSREP_ON_QUERY: &str = "SELECT @@SESSION.wsrep_on";
 
 /// How often a backfill reports its progress.
 pub(super) const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
@@ -155,8 +157,13 @@ pub(crate) async fn run_unit_in_batch(
 ) -> Result<Option<Count>, ClusterError> {
     let Some(first) = statements.first().filter(|first| !history::is_deleted_by(first)) else { return Ok(None) };
     let marks = Marks::of(cx, first.index).await?;
-    let (mut open, mut attempts) = (MigrationSession::take(cx).await?, Attempts::default());
     let divisible = first.rows().filter(|rows| statements.len() == 1 && rows.parts.is_some());
+    // Where nothing is left to decide, the transaction begins in the request that looks whether the session lives.
+    let mut open = match divisible {
+        None => MigrationSession::take_for(cx, Some(first), &[&begin_whole_sql(&marks, statements, true)]).await?,
+        Some(_) => MigrationSession::take(cx).await?,
+    };
+    let mut attempts = Attempts::default();
     if let Some(rows) = divisible
         && (scope_if_chunked(cx, &mut open, (first, None), rows, &mut attempts).await?.is_some()
             || attempts.objection.is_some())
@@ -376,77 +383,72 @@ async fn send_transaction(
     let statements: Vec<&PlannedStatement> = statements.iter().filter(|one| Some(one.index) >= next).copied().collect();
     let Some(first) = statements.first() else { return Ok(Ok(Count::default())) };
     open.run_steps_before(cx.pass, first).await?;
-    let is_alone = statements.len() == 1;
-    // Autocommit is off because a handler may swallow the error that ended the transaction. What follows must not commit then.
-    let start = begin_sql(first, is_alone && !must_lock_gaps(first, open.dialect), "SET SESSION autocommit = 0");
-    match mark {
-        None => marks.begin_after(&format!("{start}; "), &mut open.session, None).await?,
-        Some(_) => drop(open.session.query_all(&start).await?),
-    }
+    Marks::send_begin(&mut open.session, &begin_whole_sql(marks, &statements, mark.is_none())).await?;
     let (upto, mut count) = (mark.and_then(|mark| mark.upto), Count::default());
     for statement in &statements {
-        let done = async {
-            open.run_steps_before(cx.pass, statement).await?;
-            if attempt == 0 {
-                report_started(&cx.run.reporter, open.session.node(), statement);
-            }
-            let (node, thread) = (open.session.node().to_owned(), open.session.thread_id());
-            let (plan, locking) = (cx.plan, row_lock_query(cx.plan, statement, false).filter(|_| is_alone));
-            let sent = Box::pin(async {
-                if let Some(sql) = locking {
-                    lock_rows(&mut open.session, &format!("{sql} FOR UPDATE")).await?;
-                }
-                let Some(parts) = statement.rows().and_then(|rows| rows.parts.as_ref()) else {
-                    return open.execute(&statement.execute, needs_session_state(statement)).await;
-                };
-                let filled = fill_partly_written_rows(plan, open, statement, Extent::All).await?;
-                let sql = parts.unchunked_statement(&statement.execute);
-                let outcome = open.execute_narrowed(&statement.execute, &sql, needs_session_state(statement)).await?;
-                Ok(Outcome { affected_rows: outcome.affected_rows + filled, ..outcome })
-            });
-            match statement.rows().filter(|_| may_be_chunked) {
-                Some(rows) => Box::pin(scan::unless_starved(&mut cx.nodes, rows, (&node, thread), sent)).await,
-                None => sent.await,
-            }
+        open.run_steps_before(cx.pass, statement).await?;
+        if attempt == 0 {
+            report_started(&cx.run.reporter, open.session.node(), statement);
+        }
+        clock::stop_if_shared(cx, open, marks, statement).await?;
+        let (node, thread) = (open.session.node().to_owned(), open.session.thread_id());
+        let sent = Box::pin(send_whole(cx.plan, open, statement));
+        let outcome = match statement.rows().filter(|_| may_be_chunked) {
+            Some(rows) => Box::pin(scan::unless_starved(&mut cx.nodes, rows, (&node, thread), sent)).await?,
+            None => sent.await?,
         };
-        let is_explicit = statement.rows().is_some_and(|rows| rows.transaction.is_some());
-        match done.await {
-            Ok(outcome) => match TooLarge::of(cx, statement, &outcome, may_be_chunked) {
-                Some(too_large) => return Ok(Err(too_large)),
-                None => {
-                    // An archived row counts once.
-                    count = if statement.rows().is_some_and(|rows| rows.archives) { Count::default() } else { count };
-                    count.add(&outcome);
-                    cx.request.note_warning(&mut open.session, &outcome).await?;
-                }
-            },
-            // Commit the earlier statements, as autocommit would. Not in the first pass: there the run can still fail cleanly.
-            Err(error)
-                if error.code().is_some()
-                    && !is_lock_conflict(&error)
-                    && !is_explicit
-                    && cx.pass.number > 0
-                    && statement.index > first.index =>
-            {
-                let next = [statement.index.to_string()];
-                marks.advance(&mut open.session, upto.as_deref(), Some(&next), count.changed, false).await?;
-                open.save(cx).await?;
-                marks.commit(&cx.watcher.fence, &mut open.session, Some(&next)).await?;
-                return Err(error);
-            }
-            Err(error) => return Err(error),
+        if let Some(too_large) = TooLarge::of(cx, statement, &outcome, may_be_chunked) {
+            return Ok(Err(too_large));
+        }
+        // An archived row counts once.
+        if statement.rows().is_some_and(|rows| rows.archives) {
+            count = Count::default();
+        }
+        count.add(&outcome);
+        cx.request.note_warning(&mut open.session, &outcome).await?;
+        if open.shares_clock {
+            clock::restart(open).await?;
         }
     }
     if statements.last().and_then(|it| it.rows()).is_some_and(|rows| rows.transaction.is_some()) {
         // The migration's own COMMIT comes between this statement and the next.
         open.row_count = 0;
     }
-    open.session.send_ahead(&[&marks.advance_sql(upto.as_deref(), None, count.changed, true), WSREP_ON_QUERY]).await?;
-    marks.advance(&mut open.session, upto.as_deref(), None, count.changed, true).await?;
+    if statements.iter().filter_map(|it| it.rows()).any(|rows| rows.routine.is_some()) {
+        // A procedure that has committed unforeseen must not run again. An abort has taken the new mark along.
+        open.session.renew_savepoint().await?;
+    }
     open.save(cx).await?;
-    marks.commit(&cx.watcher.fence, &mut open.session, None).await?;
-    open.owes = Some("SET SESSION autocommit = 1");
+    marks.commit(&cx.watcher.fence, &mut open.session, (upto.as_deref(), None), count.changed, true).await?;
     Ok(Ok(count))
+}
+
+/// The request that begins a transaction whose statements run whole, and inserts its progress mark if it `needs_mark`.
+///
+/// It has the session's isolation level. Only what the run has made of a statement may need locks on all that it reads: an archiving
+/// in one transaction, or a copy that leaves out the rows of clients.
+fn begin_whole_sql(marks: &Marks, statements: &[&PlannedStatement], needs_mark: bool) -> String {
+    let needs_locks = |rows: &RowWork| {
+        rows.archives || rows.locks_source && rows.parts.as_ref().is_some_and(|parts| parts.only_where.is_some())
+    };
+    let level = if statements.iter().filter_map(|it| it.rows()).any(needs_locks) { REPEATABLE_READ_SQL } else { "" };
+    let mark = if needs_mark { format!("; {}", marks.begin_sql(None)) } else { String::new() };
+    format!("{level}{BEGIN_SQL}{mark}")
+}
+
+/// Sends a statement as it is written. Only a first fill of new columns leaves out the rows in which clients have stored a value.
+async fn send_whole(
+    plan: &Plan,
+    open: &mut MigrationSession,
+    statement: &PlannedStatement,
+) -> Result<Outcome, ClusterError> {
+    let Some(parts) = statement.rows().and_then(|rows| rows.parts.as_ref()) else {
+        return open.execute(&statement.execute, needs_session_state(statement)).await;
+    };
+    let filled = fill_partly_written_rows(plan, open, statement, Extent::All).await?;
+    let sql = parts.unchunked_statement(&statement.execute);
+    let outcome = open.execute_narrowed(&statement.execute, &sql, needs_session_state(statement)).await?;
+    Ok(Outcome { affected_rows: outcome.affected_rows + filled, ..outcome })
 }
 
 /// Runs a procedure that commits by itself. No progress mark can commit with its rows, so it is never started twice.
@@ -466,7 +468,13 @@ async fn run_self_committing(
                 statement.index
             )));
         }
+        // A procedure's COMMIT would remove a savepoint, so the state of the transaction must show an abort that a SET has lost.
+        let was_open = at > 0 && is_in_transaction(&mut open.session).await?;
         open.run_steps_before(cx.pass, statement).await?;
+        if was_open && !is_in_transaction(&mut open.session).await? {
+            let why = "the server has ended the transaction".to_owned();
+            return Err(ClusterError::Interrupted { node: open.session.node().to_owned(), why });
+        }
         if at == 0 {
             marks.begin(&mut open.session, None).await?;
             if let Some(begun) = statement.rows().and_then(|rows| rows.transaction) {
@@ -478,13 +486,19 @@ async fn run_self_committing(
         report_started(&cx.run.reporter, open.session.node(), statement);
         count.add(&open.execute(&statement.execute, needs_session_state(statement)).await?);
     }
-    commit(&cx.watcher.fence, &mut open.session).await?;
+    cx.watcher.fence.check().await?;
+    check_wsrep_on(&mut open.session).await?;
+    open.session.query("COMMIT").await?;
     if statements.iter().any(|one| one.rows().is_some_and(|rows| rows.transaction == Some(one.index))) {
         open.session.query("SET SESSION autocommit = 1").await?;
     }
     open.save(cx).await?;
     marks.advance(&mut open.session, None, None, count.changed, true).await?;
     Ok(count)
+}
+
+async fn is_in_transaction(session: &mut Session) -> Result<bool, ClusterError> {
+    Ok(session.query("SELECT @@in_transaction LIMIT 1").await?.scalar()? == Some(true))
 }
 
 /// Runs a statement, retrying on lock conflicts with clients. Returns the affected rows.
@@ -509,34 +523,6 @@ fn report_started(reporter: &Reporter<'_>, node: &str, statement: &PlannedStatem
     reporter.report(Event::RowsStarted { node: node.to_owned(), statement: statement.index, sql });
 }
 
-/// Whether a statement that runs whole keeps the server's isolation level, as in the plain client. Without gap locks an UPDATE misses
-/// a row that a client moves behind it, and that counts as a new row only where its chunks would need no fence.
-fn must_lock_gaps(statement: &PlannedStatement, dialect: Dialect) -> bool {
-    let is_update = Head::read(&statement.execute, dialect).is_some_and(|head| head.verb == Verb::Update);
-    is_update
-        && statement.rows().is_some_and(|rows| rows.needs_fence || rows.key_fence.is_some() || rows.parts.is_none())
-}
-
-/// The SQL that begins a transaction with `start`. A single statement runs in READ COMMITTED unless the migration sets an isolation level.
-/// That avoids read and gap locks, for which clients on other nodes would keep aborting it, and for which INSERTs would wait.
-/// Only [`RowWork::locks_source`] asks for those locks.
-pub(crate) fn begin_sql(statement: &PlannedStatement, is_alone: bool, start: &str) -> String {
-    let level = match statement.rows() {
-        Some(rows) if rows.own_isolation => "",
-        Some(rows) if rows.locks_source => "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; ",
-        _ if is_alone => "SET TRANSACTION ISOLATION LEVEL READ COMMITTED; ",
-        _ => "",
-    };
-    format!("{level}{start}")
-}
-
-/// The query that locks an UPDATE's rows first, if the table has an ON UPDATE timestamp. That timestamp is the statement's start
-/// time, so without the lock it could go backwards on a row that a client changes meanwhile.
-fn row_lock_query(plan: &Plan, statement: &PlannedStatement, is_chunk: bool) -> Option<String> {
-    let parts = statement.rows()?.parts.as_ref().filter(|parts| parts.stamps)?;
-    Some(format!("SELECT COUNT(*) {}", rows_clause(plan, statement, parts, is_chunk)?))
-}
-
 /// The `FROM .. WHERE ..` of the rows that an UPDATE changes. For a chunk, the key range is still to be added.
 fn rows_clause(plan: &Plan, statement: &PlannedStatement, parts: &Chunks, is_chunk: bool) -> Option<String> {
     let rows = updated_rows_clause(&statement.execute, dialect_of(plan, statement))?;
@@ -549,24 +535,16 @@ fn rows_clause(plan: &Plan, statement: &PlannedStatement, parts: &Chunks, is_chu
     })
 }
 
-async fn lock_rows(session: &mut Session, sql: &str) -> Result<(), ClusterError> {
-    match session.execute(sql, None).await {
-        // Ignore an error in the WHERE condition here: the statement itself will report it.
-        Err(error) if error.code().is_some() && !is_lock_conflict(&error) => Ok(()),
-        locked => locked.map(drop),
-    }
-}
-
+/// Commits a transaction that has no progress mark. After an error the caller must roll back, or close the session.
 pub(crate) async fn commit(fence: &Fence, session: &mut Session) -> Result<(), ClusterError> {
-    check_before_commit(fence, session).await?;
-    session.query("COMMIT").await.map(drop)
+    fence.check().await?;
+    check_wsrep_on(session).await?;
+    session.commit(OWN_WRITE_TIMEOUT).await
 }
 
 /// Rolls back if a trigger or function has switched `wsrep_on` off, as the rows would not replicate.
-/// After a lapsed `fence` the caller must close the session.
-async fn check_before_commit(fence: &Fence, session: &mut Session) -> Result<(), ClusterError> {
-    fence.check().await?;
-    if session.query(WSREP_ON_QUERY).await?.scalar::<bool>()? == Some(true) {
+async fn check_wsrep_on(session: &mut Session) -> Result<(), ClusterError> {
+    if session.query("SELECT @@SESSION.wsrep_on").await?.scalar::<bool>()? == Some(true) {
         return Ok(());
     }
     session.roll_back().await?;

@@ -60,7 +60,7 @@ impl<'a> KeyWalk<'a> {
         Ok(end.unwrap_or_else(|| self.last.clone()))
     }
 
-    /// The query for the end of the chunk that follows `end`. It can share a round trip with the present chunk.
+    /// The query for the end of the chunk that follows `end`.
     pub(crate) fn look_ahead_query(&self, end: &[String]) -> String {
         self.end_query(Some(end))
     }

@@ -1,14 +1,19 @@
 //! The connection that runs a migration's SQL, and the session state that the migration has set in it.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use super::saved_values::{SavedValues, VARIABLE_NAMES_QUERY};
 use crate::cluster::{ClusterError, Outcome, Rows, Session, quote_name};
-use crate::dml::with_row_count;
+use crate::dml::{with_row_count, with_sysdate_as_now};
 use crate::engine::apply::safeguard::speller::{NotDone, Ordered};
 use crate::plan::{Plan, PlannedStatement, SessionStep};
 use crate::server_error;
-use crate::sql::{Dialect, RESET_CHARSET_SQL};
+use crate::sql::{Dialect, RESET_CHARSET_SQL, TokenKind, tokens};
+
+/// The condition under which InnoDB takes the first INSERT into an empty table as a bulk insert. A later duplicate key, also an ignored
+/// one, then rolls the whole transaction back without an error, while its write set keeps the rows (10.11.19).
+pub(crate) const ALLOWS_BULK_INSERT: &str = "@@unique_checks + @@foreign_key_checks = 0";
 
 /// The error for a statement whose SQL was left out of the journal.
 pub(crate) const TEXT_NOT_JOURNALED: &str = "The text of this statement is not in the journal, because it may contain a secret. Nothing was \
@@ -38,8 +43,12 @@ pub(crate) struct MigrationSession {
     pub(crate) row_count: i64,
     /// The `character_set_client` that the migration has set, unless it is utf8mb4.
     pub(crate) charset: Option<String>,
-    /// A deferred SET that restores the timeouts or autocommit. It is sent on the next use, to save a round trip.
+    /// A deferred SET that restores the timeouts. It is sent on the next use, to save a round trip.
     pub(crate) owes: Option<&'static str>,
+    /// The migration's settings [allow a bulk insert](ALLOWS_BULK_INSERT), so `unique_checks` is on in spite of them.
+    pub(crate) forces_unique_checks: bool,
+    /// The session's `timestamp` is one that several statements share, and SYSDATE() must give it too.
+    pub(crate) shares_clock: bool,
 }
 
 impl MigrationSession {
@@ -80,6 +89,7 @@ impl MigrationSession {
 
     /// Runs a migration's SET and remembers the resulting `character_set_client`, then returns to utf8mb4 for our own queries.
     pub(crate) async fn set(&mut self, sql: &str) -> Result<(), ClusterError> {
+        let names_checks = self.show_checks_to(sql).await?;
         self.use_migration_charset().await?;
         self.session.execute(sql, None).await?;
         let sets = self
@@ -88,6 +98,28 @@ impl MigrationSession {
             .await?;
         let charset = sets.first().map(Rows::scalar::<String>).transpose()?.flatten();
         (self.charset, self.row_count) = (charset.filter(|charset| charset != "utf8mb4"), 0);
+        if names_checks {
+            self.prevent_bulk_insert().await?;
+        }
+        Ok(())
+    }
+
+    /// Gives `unique_checks` the migration's value if `sql` names one of the two checks. [`Self::prevent_bulk_insert`] must follow then.
+    async fn show_checks_to(&mut self, sql: &str) -> Result<bool, ClusterError> {
+        let names_checks = names_checks(sql, self.dialect);
+        if names_checks && std::mem::take(&mut self.forces_unique_checks) {
+            self.session.query("SET SESSION unique_checks = 0").await?;
+        }
+        Ok(names_checks)
+    }
+
+    /// Switches `unique_checks` on where its absence would [allow a bulk insert](ALLOWS_BULK_INSERT). Without it the server
+    /// is only free to skip checks, so no valid row change gets another result.
+    pub(crate) async fn prevent_bulk_insert(&mut self) -> Result<(), ClusterError> {
+        if self.session.query(&format!("SELECT {ALLOWS_BULK_INSERT} LIMIT 1")).await?.scalar()? == Some(true) {
+            self.session.query("SET SESSION unique_checks = 1").await?;
+            self.forces_unique_checks = true;
+        }
         Ok(())
     }
 
@@ -108,10 +140,21 @@ impl MigrationSession {
 
     /// Executes migration SQL in the migration's character set. With `looks_back`, `self.row_count` replaces `ROW_COUNT()` in it.
     pub(crate) async fn execute(&mut self, sql: &str, looks_back: bool) -> Result<Outcome, ClusterError> {
-        let replaced = looks_back.then(|| with_row_count(sql, self.dialect, self.row_count));
+        let mut sql = Cow::Borrowed(sql);
+        if looks_back {
+            sql = with_row_count(&sql, self.dialect, self.row_count).into();
+        }
+        if self.shares_clock {
+            sql = with_sysdate_as_now(&sql, self.dialect).into();
+        }
+        let names_checks = self.show_checks_to(&sql).await?;
         self.use_migration_charset().await?;
-        let outcome = self.session.execute(replaced.as_deref().unwrap_or(sql), None).await;
-        self.finish_statement(outcome).await
+        let outcome = self.session.execute(&sql, None).await;
+        let outcome = self.finish_statement(outcome).await?;
+        if names_checks {
+            self.prevent_bulk_insert().await?;
+        }
+        Ok(outcome)
     }
 
     /// Executes the statement `written` in a form that names key columns. Those names are UTF-8, whatever character set
@@ -171,6 +214,15 @@ impl MigrationSession {
     pub(crate) fn forget_database(&mut self) {
         self.database = None;
     }
+}
+
+/// Whether SQL may read or set `unique_checks` or `foreign_key_checks`.
+fn names_checks(sql: &str, dialect: Dialect) -> bool {
+    let has_name = |text: &str| {
+        let text = text.to_ascii_lowercase();
+        text.contains("unique_checks") || text.contains("foreign_key_checks")
+    };
+    has_name(sql) && tokens(sql, dialect).iter().any(|it| it.kind != TokenKind::String && has_name(it.text(sql)))
 }
 
 pub(crate) fn text_not_journaled_error() -> ClusterError {

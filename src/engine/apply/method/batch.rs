@@ -14,6 +14,7 @@ use crate::engine::apply::sender::blockers::{is_clear, locked_by};
 use crate::engine::apply::step::drift::predicted_fingerprints;
 use crate::engine::apply::step::look::{look_at_nodes, wait_for_appliers};
 use crate::engine::apply::step::preflight::late_checks;
+use crate::engine::apply::watch::write_watch;
 use crate::engine::runtime::fingerprint::affected_objects;
 use crate::engine::runtime::signals::Stop;
 use crate::plan::facts::TableName;
@@ -27,11 +28,14 @@ const MAX_ROWS: u64 = 5_000;
 /// Sends the next `length` passes. Answers how many all nodes have applied; the rest then run singly.
 pub(crate) async fn send(cx: &mut Context<'_>, length: usize, stop: &Stop) -> Answer {
     let (first_pass, batch) = (cx.pass.number, Batch::of(cx.plan, cx.pass.number, length));
-    if cx.pacer.has_schedule()
+    let may_be_held =
+        !batch.statements.is_empty() || batch.rows.iter().any(|it| !it.destroys.is_empty() || it.deletes.is_some());
+    if cx.pacer.has_schedule() && may_be_held
         || cx.request.client.is_some()
         || cx.request.values.is_some()
         || !is_as_planned(&mut cx.nodes, &batch).await.unwrap_or(false)
         || !are_changed_tables_sound(cx, &batch).await
+        || write_watch::begin(cx, false).await.is_err()
     {
         return Answer::PassesDone(0);
     }
@@ -115,7 +119,7 @@ pub(crate) async fn count_applied(cx: &mut Context<'_>, length: usize) -> Answer
             Ok(Stage::Done) => {}
             Ok(Stage::NotBegun) => return Answer::PassesDone(done),
             Ok(Stage::HalfWay) => {
-                // Only the failure of a statement commits the earlier ones of its pass.
+                // Up to format 10, the failure of a statement committed the earlier ones of its pass.
                 let fault = with_progress(cx, &statements, Fault::new(FaultKind::Failed, "")).await;
                 let Some(failed) = fault.next_statement else { return Answer::PassesDone(done) };
                 let text = format!("Statement {failed} has failed. `schema resume` tries it again.");

@@ -9,6 +9,7 @@ use super::Replayer;
 use super::records::{Row, ids};
 use super::verdict::{Change, Conflict, Verdict, describe};
 use crate::cluster::ClusterError;
+use crate::cluster::transaction::BEGIN_SQL;
 use crate::dml::without_assignments;
 use crate::engine::apply::backfill::cells::Values;
 use crate::engine::apply::backfill::ranges::{Key, keys};
@@ -96,7 +97,7 @@ impl Replayer<'_> {
     /// Leaves the transaction open unless it has committed.
     async fn attempt(&mut self, fence: &Fence, batch: &[Row]) -> Result<Attempt, ClusterError> {
         let written = Vec::from_iter(batch.iter().map(|row| row.key.clone()));
-        self.open.session.query("START TRANSACTION").await?;
+        self.open.session.query(BEGIN_SQL).await?;
         // The records go first, so that the rows of clients are locked only briefly.
         self.delete_records(&ids(batch)).await?;
         let is_null = self.replay.where_null.as_ref().map(|column| format!(" AND {} IS NULL", quote_name(column)));
@@ -221,7 +222,7 @@ impl Replayer<'_> {
     }
 
     async fn try_to_fill_gaps(&mut self, fence: &Fence, row: &[Key]) -> Result<(), ClusterError> {
-        self.open.session.query("START TRANSACTION").await?;
+        self.open.session.query(BEGIN_SQL).await?;
         keys(&mut self.open.session, self.source, &format!("WHERE {} FOR UPDATE", self.source.one_of(None, row)))
             .await?;
         for cells in self.cells.read(&mut self.open.session, row).await?.into_values().flat_map(|it| it.rows) {

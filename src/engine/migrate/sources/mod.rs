@@ -28,6 +28,7 @@ use probe::Probe;
 
 use crate::cluster::{ClusterError, Connector};
 use crate::ddl::ast::{Body, ColumnDef, Kind, ObjectName};
+use crate::dml::with_sysdate_as_now;
 use crate::endpoint::run_once::Target;
 use crate::endpoint::{Committed, Reply, Write};
 use crate::engine::apply::context::fingerprints::{Fill, Fingerprints};
@@ -63,6 +64,7 @@ struct AfterCommit {
     fill: Option<Filling>,
     is_of_rows: bool,
     made: NewNames,
+    clock: Option<u64>,
 }
 
 /// What a statement needs so that it loses no write of a client.
@@ -88,7 +90,13 @@ impl Care {
         const WHY_WHOLE: &str =
             "It cannot run in chunks: clients could write between them, and it would lose their writes.";
         let is_harmless = self.notes.is_empty() && self.conditions.is_empty() && self.concerns.overwrites.is_none();
-        if is_harmless { Reply::done() } else { Reply::hand_back(WHY_WHOLE.to_owned()) }
+        let mut reply = if is_harmless && self.concerns.clock_of_copy.is_none() {
+            Reply::done()
+        } else {
+            Reply::hand_back(WHY_WHOLE.to_owned())
+        };
+        reply.clock = self.sent.clock;
+        reply
     }
 
     /// Whether a write that comes after this look can stop the statement's run, and is worth a second look.
@@ -244,8 +252,28 @@ impl<'a> Sources<'a> {
         self.check_sources(&mut care, &readers, dialect).await;
         LateWatch::add_fences_on_parents(&mut care.watches, &care.concerns.parents);
         self.check_targets_and_keys(&mut care).await?;
+        self.choose_clock(&mut care, dialect).await?;
         self.check_gaps(&mut care).await?;
         Ok(care)
+    }
+
+    /// Gives a copy of old rows a fixed NOW(), and the same one to a statement that removes those rows.
+    async fn choose_clock(&self, care: &mut Care, dialect: Dialect) -> Result<(), ClusterError> {
+        care.sent.clock = care.concerns.clock_of_copy;
+        if care.sent.clock.is_some() && with_sysdate_as_now(&care.sent.sql, dialect) != care.sent.sql {
+            let text = "SYSDATE() has moved on since the tool copied rows by their age, so this statement would remove rows that \
+                        were not copied. Write NOW() in both statements, or compute the limit once: SET @cut = ...";
+            care.conditions.push((COPIED_MEANWHILE, text.to_owned()));
+        }
+        if care.sent.clock.is_none() && care.concerns.copies_by_clock {
+            care.sent.clock = Some(self.probe.count("SELECT CAST(@@timestamp * 1000000 AS UNSIGNED)").await?);
+        }
+        Ok(())
+    }
+
+    /// The fixed NOW() of the row change of this digest, which is about to run.
+    pub(super) fn clock_of(&self, digest: &str) -> Option<u64> {
+        self.uncommitted.get(digest)?.clock
     }
 
     async fn gap_of_dropped_trigger(&self, sent: &Sent, dialect: Dialect) -> Result<Option<Gap>, ClusterError> {
@@ -459,7 +487,8 @@ impl<'a> Sources<'a> {
                 }
                 None => None,
             };
-            self.uncommitted.insert(sent.digest.clone(), AfterCommit { changes, fill, is_of_rows, made });
+            self.uncommitted
+                .insert(sent.digest.clone(), AfterCommit { changes, fill, is_of_rows, made, clock: sent.clock });
         }
         if sent.kind == SentKind::Schema {
             self.before_commit(std::slice::from_ref(&sent.digest)).await;

@@ -111,7 +111,9 @@ impl Gate {
 /// The statement without a leading comment and settings, if it is a step.
 fn step(mut sql: &str) -> Option<&str> {
     // A chunk and the row of a barrier share one request with the start of their transaction.
-    sql = sql.split_once("START TRANSACTION; ").map_or(sql, |(_, rest)| rest);
+    for start in ["START TRANSACTION; ", "SAVEPOINT galera_schema; "] {
+        sql = sql.split_once(start).map_or(sql, |(_, rest)| rest);
+    }
     for (opening, closing) in [("/*", "*/"), ("SET STATEMENT", " FOR ")] {
         if sql.starts_with(opening) {
             sql = sql.split_once(closing)?.1.trim_start();
