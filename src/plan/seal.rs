@@ -8,7 +8,7 @@ use super::{Basis, Plan};
 use crate::sql::without_secrets;
 
 /// The version of the storage format of plans and the journal. `fixtures/releases` has a recording of each earlier one.
-pub const FORMAT: u32 = 10;
+pub const FORMAT: u32 = 11;
 
 impl Basis {
     fn of(parts: impl IntoIterator<Item = (String, String)>) -> Self {

@@ -4,8 +4,6 @@ use std::path::PathBuf;
 
 use galera_schema::sandbox::{Node, Sandbox};
 
-use galera_schema::plan::FORMAT;
-
 use super::Release;
 use crate::running::{assert_all_home, definition};
 use crate::support::{POLICY, all_caught_up, database, schema};
@@ -72,7 +70,7 @@ pub const CASES: &[Case] = &[
         name: "rsu-guards",
         since: 2,
         policy: "",
-        options: &["--method", "rsu"],
+        options: &["--method", "rsu", "--accept", "conversion-window"],
         sql: "ALTER TABLE t MODIFY n BIGINT NOT NULL",
         rows: 20,
         half_way: "select 1 from information_schema.columns where table_schema = 'app' and data_type = 'bigint'",
@@ -173,9 +171,9 @@ pub fn config(sandbox: &Sandbox, policy: &str) -> PathBuf {
 }
 
 impl Case {
-    /// Whether the format is one that has been recorded with this case.
+    /// Whether the format is recorded with this case.
     pub fn is_in(&self, release: Release) -> bool {
-        (self.since..=if self.is_retired() { LAST_WITH_RETIRED_METHODS } else { FORMAT - 1 }).contains(&release.0)
+        release.0 >= self.since && (!self.is_retired() || release.0 <= LAST_WITH_RETIRED_METHODS)
     }
 
     pub fn is_retired(&self) -> bool {

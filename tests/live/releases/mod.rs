@@ -72,8 +72,8 @@ pub fn tests() -> Vec<Test> {
         for case in CASES.iter().filter(|case| case.is_in(release)) {
             let name = |test: &str| name(&format!("{}_{test}", case.name.replace('-', "_")));
             // The formats between the first and the newest of a case repeat those two, with fewer fields missing.
-            let usual =
-                if release.0 == case.since || !case.is_in(Release(release.0 + 1)) { Tier::Full } else { Tier::Long };
+            let is_last = release.is_newest() || !case.is_in(Release(release.0 + 1));
+            let usual = if release.0 == case.since || is_last { Tier::Full } else { Tier::Long };
             let tier = |test| if QUICK.contains(&(release.0, case.name, test)) { Tier::Quick } else { usual };
             tests.extend([
                 Test::new(tier("plan_runs"), &name("plan_runs"), move || saved_plans::runs(release, case)),
