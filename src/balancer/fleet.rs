@@ -424,23 +424,35 @@ impl Fleet {
     /// When too few would, or when a balancer cannot be seen.
     pub(crate) async fn check_enough_serve_without(&self, node: &str) -> Result<(), Error> {
         for balancer in &self.balancers {
-            let view = retry_while_unreachable(|| balancer.check()).await?;
-            let others: Vec<&str> = view.others_usable(node).collect();
-            if others.len() < self.min_serving {
-                let serving = if others.is_empty() { "no other node".to_owned() } else { others.join(", ") };
-                return Err(Error::new(
-                    Trouble::Refused,
-                    balancer.label(),
-                    format!(
-                        "Without {node} only {} node(s) would take sessions ({serving}), and the policy wants {}.",
-                        others.len(),
-                        self.min_serving
-                    ),
-                )
-                .hint("Bring the other nodes back into service, or lower [policy] min_serving."));
-            }
+            self.require_min_serving(&retry_while_unreachable(|| balancer.check()).await?, node)?;
         }
         Ok(())
+    }
+
+    /// Like [`Fleet::check_enough_serve_without`], for a node that is drained already.
+    pub(crate) async fn check_others_still_serve(&self, node: &str) -> Result<(), Error> {
+        for balancer in &self.balancers {
+            self.require_min_serving(&retry_while_unreachable(|| balancer.observe_settled()).await?, node)?;
+        }
+        Ok(())
+    }
+
+    fn require_min_serving(&self, view: &View, node: &str) -> Result<(), Error> {
+        let others: Vec<&str> = view.others_usable(node).collect();
+        if others.len() >= self.min_serving {
+            return Ok(());
+        }
+        let serving = if others.is_empty() { "no other node".to_owned() } else { others.join(", ") };
+        Err(Error::new(
+            Trouble::Refused,
+            &view.balancer,
+            format!(
+                "Without {node} only {} node(s) would take sessions ({serving}), and the policy wants {}.",
+                others.len(),
+                self.min_serving
+            ),
+        )
+        .hint("Bring the other nodes back into service, or lower [policy] min_serving."))
     }
 
     /// Keeps new sessions away from the node in every balancer. When one balancer fails, the others are put back.

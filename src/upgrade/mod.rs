@@ -34,6 +34,7 @@ mod render;
 mod series;
 mod settings;
 mod shutdown;
+mod spare;
 mod surroundings;
 mod target;
 mod timers;
@@ -58,6 +59,7 @@ pub(crate) use settings::{
     changed_variables,
 };
 pub(crate) use shutdown::{End, Process, shutdown_outcome};
+pub(crate) use spare::{has_left, may_reboot, may_stop};
 pub(crate) use surroundings::{Boot, Inventory, Packages, Protocols, Surroundings, Undrainable};
 pub(crate) use target::{Runs, Target};
 pub(crate) use timers::{

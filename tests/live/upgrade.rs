@@ -3,6 +3,7 @@
 
 mod one_node;
 mod restart;
+mod second_node;
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::os::unix::fs::PermissionsExt;
@@ -37,6 +38,8 @@ const SETTLE: Duration = Duration::from_secs(3);
 pub fn tests() -> Vec<Test> {
     vec![
         test!(Quick, restart::a_restart_stops_at_a_failed_start_and_is_resumed),
+        test!(Full, second_node::no_node_is_stopped_while_another_is_down),
+        test!(Long, second_node::no_host_is_rebooted_while_another_node_is_down),
         test!(Long, one_node::each_stop_has_a_way_on),
         test!(Long, one_node::the_sites_command_reboots_its_host),
         test!(Long, one_node::a_stopped_run_takes_another_target).needs(TWO_RELEASES),

@@ -64,6 +64,7 @@ mod restart;
 mod runner;
 mod schema_fingerprint;
 mod shutdown;
+mod spare;
 mod status;
 mod steps;
 mod survey;

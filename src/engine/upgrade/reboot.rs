@@ -11,6 +11,7 @@ use crate::engine::runtime::signals::Stop;
 use crate::engine::runtime::wait::Wait;
 use crate::event::{Event, UpgradeEvent};
 use crate::host::Outcome;
+use crate::upgrade::may_reboot;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// A reboot can end its own command with any status. It has failed only if the old boot still answers after this time.
@@ -33,6 +34,13 @@ impl Runner<'_> {
             self.require_galera(name).await?;
             self.hold_drain(name, false).await?;
             self.shorten_timers().await?;
+            if let Err(why) = self.wait_until_spared(name, may_reboot).await {
+                self.hint(name, "It returns without its reboot.");
+                self.reboot_withheld = Some(format!(
+                    "The host of {name} was not rebooted, because the cluster could not spare it. {why} A resume repeats its turn."
+                ));
+                return Ok(String::new());
+            }
             self.write_note(name, REBOOT_NOTE_KEY, note(false)).await?;
             self.order_reboot(name, &from).await?;
             self.write_note(name, REBOOT_NOTE_KEY, note(true)).await?;

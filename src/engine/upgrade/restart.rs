@@ -12,9 +12,9 @@ use crate::engine::runtime::signals::Stop;
 use crate::engine::runtime::wait::Wait;
 use crate::event::UpgradeEvent;
 use crate::host::{Finished, Output};
-use crate::plan::check::{faults, faults_of, sentences};
-use crate::plan::facts::{NodeFacts, NodeState, seen_nodes};
-use crate::upgrade::{End, Join, LogReading, Severity, read_log, was_shut_down};
+use crate::plan::check::{faults_of, sentences};
+use crate::plan::facts::{NodeFacts, NodeState};
+use crate::upgrade::{End, Join, LogReading, Severity, has_left, may_stop, read_log, was_shut_down};
 
 /// The interval for polling a server that starts or stops.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -42,6 +42,9 @@ impl Runner<'_> {
         }
         let process = self.process_id(name, &node).await;
         self.shorten_timers().await?;
+        if let Err(why) = self.wait_until_spared(name, may_stop).await {
+            return Err(format!("{name} was not stopped, because the cluster cannot spare it. {why}"));
+        }
         let limit = self.settings.upgrade.command_timeout;
         let begun = Instant::now();
         let mut wait = Wait::new(format!("the server of {name} to stop"), limit, Stop::BY_DROP).announced();
@@ -76,26 +79,17 @@ impl Runner<'_> {
         Ok(String::new())
     }
 
-    /// Waits until the other nodes are healthy and no longer count the stopped node, which must happen before it rejoins.
+    /// Waits until the other nodes no longer count the stopped node, which must happen before it rejoins. If one of them has
+    /// failed meanwhile, the turn goes on: that is the shortest way to bring this node back.
     async fn wait_left(&self, name: &str) -> Result<(), String> {
         let mut wait =
             Wait::new(format!("the other nodes to go on without {name}"), LEAVE_NOTICED_TIMEOUT, Stop::BY_DROP);
-        loop {
-            let nodes = glance_all(self.connector).await;
-            let faults = faults(&nodes, Some(name));
-            let mut others = seen_nodes(&nodes).filter(|(other, _)| *other != name);
-            let left = others.all(|(_, facts)| facts.data_nodes() < nodes.len() as u64);
-            if faults.is_empty() && left {
-                return Ok(());
-            }
-            if wait.pause(POLL_INTERVAL).await.is_err() {
-                let still = if left { "" } else { " They still count it as a member." };
-                return Err(format!(
-                    "The rest of the cluster is not healthy without {name}.{still} {}",
-                    sentences(&faults)
-                ));
-            }
+        while !has_left(&glance_all(self.connector).await, name) {
+            wait.pause(POLL_INTERVAL)
+                .await
+                .map_err(|_| format!("The other nodes do not show that they go on without {name}."))?;
         }
+        Ok(())
     }
 
     /// Installs the target's provider and server on the stopped node, as far as it needs them.
@@ -154,7 +148,8 @@ impl Runner<'_> {
         self.shorten_timers().await?;
         self.force_sst_if_apart(name).await?;
         // A server that somebody had started before its reboot has taken the run past that step.
-        if self.plan.target.reboot && self.read_note::<Reboot>(name, REBOOT_NOTE_KEY).is_none() {
+        let is_reboot_due = self.plan.target.reboot && self.reboot_withheld.is_none();
+        if is_reboot_due && self.read_note::<Reboot>(name, REBOOT_NOTE_KEY).is_none() {
             self.reboot(name).await?;
         }
         let begun = Instant::now();

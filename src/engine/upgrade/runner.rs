@@ -71,6 +71,8 @@ pub(super) struct Runner<'a> {
     pub(super) variables: Option<BTreeMap<String, String>>,
     /// Whether anything was done to a node or to its place in the balancers.
     pub(super) touched: bool,
+    /// Why the node whose turn it is returns without its reboot. The run stops once that node is in service.
+    pub(super) reboot_withheld: Option<String>,
     /// The node whose step has failed.
     failed_at: Option<String>,
     /// The number of stop signals received. The first stops at a safe point, the second at once.
@@ -120,6 +122,7 @@ impl<'a> Runner<'a> {
             held: None,
             variables: None,
             touched: false,
+            reboot_withheld: None,
             failed_at: None,
             signals,
             first_signal,
@@ -437,8 +440,13 @@ impl<'a> Runner<'a> {
                 (RunState::Stopped, Some(resumable_failure(&self.plan, message)))
             }
             Ending::StoppedWithout { node, step, reason } => {
+                let others = match self.faults_of_the_others(node).await {
+                    faults if faults.is_empty() => "; the others are in service.".to_owned(),
+                    faults if reason.contains(&faults) => ", and not all others serve.".to_owned(),
+                    faults => format!(", and not all others serve. {faults}"),
+                };
                 let message = format!(
-                    "The {noun} stopped at `{}` of node {node}, which is out of service; the others are in service. {reason}",
+                    "The {noun} stopped at `{}` of node {node}, which is out of service{others} {reason}",
                     step.name()
                 );
                 let look = format!("The collected state is in {}.", self.bundle.dir().display());

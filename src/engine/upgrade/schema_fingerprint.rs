@@ -91,17 +91,26 @@ const CROSS_SERIES_ACCOUNT_COLUMNS: &[(&str, &str)] = &[
 /// The fingerprint of each object, by its kind and name.
 pub(super) type Fingerprints = BTreeMap<String, String>;
 
-/// Fingerprints every node's schema. With `across_series` (as from 10.11 to 11.4), only the stable account columns count.
+/// Fingerprints the schema of every node that is not `lost`. With `across_series` (as from 10.11 to 11.4), only the stable account
+/// columns count.
 ///
 /// # Errors
 /// Names the node that could not be read. A table of `mysql` that this user may not read is left out.
-pub(super) async fn read(connector: &Connector, across_series: bool) -> Result<Vec<(String, Fingerprints)>, String> {
+pub(super) async fn read(
+    connector: &Connector,
+    across_series: bool,
+    lost: &[&str],
+) -> Result<Vec<(String, Fingerprints)>, String> {
     let all = connector.observe_all(async |session| read_session(session, across_series).await).await;
-    let named = connector.nodes().iter().zip(all).map(|(node, read)| match read {
-        Ok(read) => Ok((node.name.clone(), read)),
-        Err(error) => Err(format!("The schema of {} could not be read: {error}", node.name)),
-    });
-    named.collect()
+    let mut named = Vec::new();
+    for (node, read) in connector.nodes().iter().zip(all) {
+        match read {
+            Ok(read) => named.push((node.name.clone(), read)),
+            Err(_) if lost.contains(&node.name.as_str()) => {}
+            Err(error) => return Err(format!("The schema of {} could not be read: {error}", node.name)),
+        }
+    }
+    Ok(named)
 }
 
 async fn read_session(session: &mut Session, across_series: bool) -> Result<Fingerprints, ClusterError> {

@@ -21,9 +21,9 @@ use crate::upgrade::{
 };
 
 /// How long to wait for a transient state to end, such as a donor or a node that catches up.
-const TRANSIENT_STATE_TIMEOUT: Duration = Duration::from_secs(30);
+pub(super) const TRANSIENT_STATE_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long to wait for an unreachable node. It is short: a network hiccup passes quickly, and a dead server not at all.
-const UNREACHABLE_NODE_TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const UNREACHABLE_NODE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The interval for polling a node's state.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// A node's downtime is estimated as the previous node's times this factor.
@@ -84,7 +84,7 @@ impl Runner<'_> {
     pub(super) async fn capture(&mut self, name: &str) -> StepNote {
         let node = self.look_at(name).await;
         let Ok(facts) = &node.facts else { return Err(sentences(&faults_of(&node))) };
-        let all = schema_fingerprint::read(self.connector, self.plan.changes_series()).await?;
+        let all = schema_fingerprint::read(self.connector, self.plan.changes_series(), &[]).await?;
         let differed = schema_fingerprint::differing(&all);
         let mine = schema_fingerprint::fingerprints_of_node(all, name);
         if !differed.is_empty() {
@@ -275,9 +275,13 @@ impl Runner<'_> {
     /// Checks that the schemas of all nodes differ no more than before. Retries briefly, in case DDL is still replicating.
     async fn verify_schema(&self, name: &str) -> Result<schema_fingerprint::Fingerprints, String> {
         let differed: Vec<String> = self.read_note(name, SCHEMA_DIFF_NOTE_KEY).unwrap_or_default();
+        // The loss of another node must not keep this one out of service. That it has a peer is proven before each step.
+        let nodes = glance_all(self.connector).await;
+        let lost = nodes.iter().filter(|other| other.node != name && other.facts.is_err());
+        let lost = Vec::from_iter(lost.map(|other| other.node.as_str()));
         let mut last = Vec::new();
         for _ in 0..10 {
-            let all = schema_fingerprint::read(self.connector, self.plan.changes_series()).await?;
+            let all = schema_fingerprint::read(self.connector, self.plan.changes_series(), &lost).await?;
             last = schema_fingerprint::differing(&all);
             last.retain(|object| !differed.contains(object));
             if last.is_empty() || self.plan.accepts(SCHEMA_DIFFERS_ACCEPT_CODE) {
@@ -347,6 +351,9 @@ impl Runner<'_> {
 
     /// Checks after a node's turn that the cluster is healthy and the node is in rotation.
     pub(super) async fn check_health_after_turn(&mut self, name: &str) -> StepNote {
+        if let Some(why) = self.reboot_withheld.take() {
+            return Err(why);
+        }
         let nodes = self.wait_healthy().await?;
         let out = self.balancers_missing_node(name).await?;
         if !out.is_empty() {

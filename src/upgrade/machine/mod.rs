@@ -23,7 +23,7 @@ pub enum Step {
     Prepare,
     /// The node leaves the load balancers, and its sessions with it.
     Drain,
-    /// The server stops cleanly.
+    /// The server stops cleanly, if the cluster can still spare it.
     Stop,
     /// The binaries are replaced.
     Install,
@@ -196,7 +196,7 @@ pub(crate) enum Ending {
         changed: bool,
         reason: String,
     },
-    /// Stopped; one node is out of service, the others are in service.
+    /// Stopped; one node is out of service.
     StoppedWithout {
         /// The node that is out.
         node: String,
@@ -425,6 +425,10 @@ impl Machine {
         match self.step {
             // Nothing had been done to the node.
             Step::Check | Step::Capture | Step::Prepare if !self.may_be_out() => self.finish_in_service(reason),
+            // An earlier run has left this node half-way, and nothing has verified the server that answers now.
+            Step::Stop if self.nodes.get(self.at).is_some_and(|turn| turn.begin == Step::Stop) => {
+                self.finish_out_of_service(reason)
+            }
             Step::Check | Step::Capture | Step::Prepare | Step::Drain | Step::Stop if serving => {
                 self.phase = Phase::PutBackIntending;
                 self.failure = Some(reason);

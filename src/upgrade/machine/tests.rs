@@ -2,7 +2,8 @@
 
 use super::*;
 use crate::sql::ServerVersion;
-use crate::upgrade::Target;
+use crate::upgrade::spare::tests::cluster;
+use crate::upgrade::{Target, may_stop};
 
 #[derive(Clone, Debug, PartialEq)]
 struct Node {
@@ -25,6 +26,8 @@ struct World {
     record: Vec<Entry>,
     /// The nodes whose server was stopped, once for each time.
     stops: Vec<String>,
+    /// Somebody else stops n2 as soon as n1 has done this step.
+    loses_n2_after: Option<Step>,
 }
 
 const OLD: u8 = 18;
@@ -42,7 +45,7 @@ impl World {
             verified: false,
         };
         let nodes = ["n1", "n2", "n3"].map(|name| (name.to_owned(), node.clone())).into();
-        Self { nodes, target: NEW, record: Vec::new(), stops: Vec::new() }
+        Self { nodes, target: NEW, record: Vec::new(), stops: Vec::new(), loses_n2_after: None }
     }
 
     fn names(&self) -> Vec<String> {
@@ -61,12 +64,27 @@ impl World {
     /// What must hold at any instant, whoever dies.
     fn assert_safe(&self) {
         let serving = self.nodes.values().filter(|node| node.running && !node.drained).count();
-        assert!(serving >= 2, "two nodes out at once: {:?}\n{:?}", self.nodes, self.record);
+        assert!(
+            serving >= 2 || self.loses_n2_after.is_some(),
+            "two nodes out at once: {:?}\n{:?}",
+            self.nodes,
+            self.record
+        );
     }
 
     fn perform(&mut self, name: &str, step: Step) -> StepResult {
         let healthy = self.nodes.values().all(|node| node.running && !node.drained);
         let target = self.target;
+        let state = |node: &Node| match (node.running, node.process) {
+            (true, _) => 'S',
+            (false, true) => 'J',
+            (false, false) => '-',
+        };
+        let spared = may_stop(&cluster(&String::from_iter(self.nodes.values().map(state))), name);
+        if name == "n1" && self.loses_n2_after == Some(step) {
+            let n2 = self.nodes.get_mut("n2").unwrap();
+            (n2.process, n2.running) = (false, false);
+        }
         let node = self.nodes.get_mut(name).unwrap();
         let failed = |reason: &str, serving| StepResult::Failed { reason: reason.into(), serving };
         match step {
@@ -75,6 +93,9 @@ impl World {
             Step::Check | Step::Capture | Step::Prepare => {}
             Step::Drain => node.drained = true,
             Step::Stop => {
+                if let Err(why) = spared {
+                    return failed(&why, node.running);
+                }
                 assert!(node.drained, "stopped a node that clients use");
                 (node.process, node.running) = (false, false);
                 self.stops.push(name.to_owned());
@@ -409,4 +430,35 @@ fn a_node_is_reported_as_out_only_between_its_drain_and_its_return() {
     for (step, out) in [(Step::Prepare, 0), (Step::Drain, 1), (Step::Reboot, 1), (Step::Settle, 0)] {
         assert_eq!(taken_out(&[Entry::Intent { node: "n1".into(), step }], &["n1".into()]).len(), out, "{step:?}");
     }
+}
+
+#[test]
+fn a_node_goes_back_into_service_if_another_is_lost_before_its_stop() {
+    for lost_after in [Step::Check, Step::Capture, Step::Prepare, Step::Drain] {
+        for way in ["run", "resume", "rollback"] {
+            let mut world = World::new();
+            let mut machine = world.fresh();
+            if way == "resume" {
+                world.drive(machine, &mut { usize::MAX }, Some(("n1", Step::Drain)));
+                machine = world.resumed();
+            } else if way == "rollback" {
+                world.drive(machine, &mut { usize::MAX }, None);
+                machine = world.rollback();
+            }
+            (world.loses_n2_after, world.stops) = (Some(lost_after), Vec::new());
+            let ending = world.drive(machine, &mut { usize::MAX }, None);
+            let Some(Ending::StoppedInService { reason, .. }) = ending else { panic!("{way}: {ending:?}") };
+            assert!(reason.contains("n2") && world.stops.is_empty(), "{way}: {reason}");
+            assert!(world.nodes["n1"].running && !world.nodes["n1"].drained, "{way}");
+        }
+    }
+}
+
+#[test]
+fn a_node_that_was_left_half_way_gets_no_clients_when_its_stop_is_refused() {
+    let mut world = World::new();
+    world.nodes.get_mut("n1").unwrap().drained = true;
+    let machine = Machine::new(vec![Turn { node: "n1".into(), begin: Step::Stop, open: true }], false);
+    let ending = world.drive(machine, &mut { usize::MAX }, Some(("n1", Step::Stop)));
+    assert!(matches!(ending, Some(Ending::StoppedWithout { .. })) && world.nodes["n1"].drained, "{ending:?}");
 }

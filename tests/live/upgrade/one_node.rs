@@ -8,10 +8,10 @@ use galera_schema::sandbox::Error;
 use super::Site;
 use crate::support::{PATIENCE, Ran};
 
-const RESTART: [&str; 6] = ["upgrade", "run", "--yes", "--restart", "--only", "n1"];
+pub const RESTART: [&str; 6] = ["upgrade", "run", "--yes", "--restart", "--only", "n1"];
 
 #[track_caller]
-fn says(ran: &Ran, all: &[&str]) {
+pub fn says(ran: &Ran, all: &[&str]) {
     let said = format!("{}{}", ran.stdout, ran.stderr);
     for words in all {
         assert!(said.contains(words), "{words} in {said}");
@@ -19,7 +19,7 @@ fn says(ran: &Ran, all: &[&str]) {
 }
 
 /// Gives `[upgrade]` one more key.
-fn configure(site: &Site, line: &str) {
+pub fn configure(site: &Site, line: &str) {
     site.configure("sh -c", Duration::from_millis(100));
     let toml = site.sandbox.schema_toml();
     std::fs::write(&toml, format!("{}{line}\n", std::fs::read_to_string(&toml).unwrap())).unwrap();
@@ -123,9 +123,8 @@ pub async fn each_stop_has_a_way_on() -> Result<(), Error> {
 }
 
 /// Each host's boot id is a file, which the shell puts in the place of the kernel's.
-pub async fn the_sites_command_reboots_its_host() -> Result<(), Error> {
-    let site = Site::of_server("reboot", None, "").await;
-    let (dir, version) = (site.sandbox.dir().display(), site.versions().await.remove(0));
+pub fn configure_reboots(site: &Site, more: &str) {
+    let dir = site.sandbox.dir().display();
     for node in site.sandbox.nodes() {
         std::fs::write(site.file(&format!("boot-{}", node.name())), format!("{}\n", node.name())).unwrap();
     }
@@ -134,7 +133,13 @@ pub async fn the_sites_command_reboots_its_host() -> Result<(), Error> {
     site.configure(&format!("sh {dir}/shell {{node}}"), Duration::from_millis(100));
     let toml = std::fs::read_to_string(site.sandbox.schema_toml()).unwrap();
     let reboot = format!("reboot = 'sed -i s/^/next-/ {dir}/boot-{{node}}; exit 255'");
-    std::fs::write(site.sandbox.schema_toml(), format!("{toml}{reboot}\n")).unwrap();
+    std::fs::write(site.sandbox.schema_toml(), format!("{toml}{reboot}\n{more}\n")).unwrap();
+}
+
+pub async fn the_sites_command_reboots_its_host() -> Result<(), Error> {
+    let site = Site::of_server("reboot", None, "").await;
+    let version = site.versions().await.remove(0);
+    configure_reboots(&site, "");
     let ran = site.schema(&[&RESTART[..], &["--reboot", "--accept", "balancer-on-host"]].concat()).expect_code(0);
     says(&ran, &["has rebooted"]);
     assert_eq!(std::fs::read_to_string(site.file("boot-n1")).unwrap(), "next-n1\n");
