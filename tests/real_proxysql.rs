@@ -37,10 +37,13 @@ impl ProxySql {
         for (admin, port) in ports {
             let dir = parent.join(format!("proxysql-{admin}"));
             std::fs::create_dir(&dir).unwrap();
+            // ProxySQL 3 would open its two ports for PostgreSQL on all addresses.
+            let (pgsql_admin, pgsql_port) = (free_port(), free_port());
             let text = format!(
                 "datadir=\"{dir}\"\nerrorlog=\"{dir}/log\"\n\
                  admin_variables={{ admin_credentials=\"admin:admin;radmin:radmin\" mysql_ifaces=\"127.0.0.1:{admin}\" \
-                 cluster_username=\"radmin\" cluster_password=\"radmin\" }}\n\
+                 pgsql_ifaces=\"127.0.0.1:{pgsql_admin}\" cluster_username=\"radmin\" cluster_password=\"radmin\" }}\n\
+                 pgsql_variables={{ interfaces=\"127.0.0.1:{pgsql_port}\" }}\n\
                  mysql_variables={{ threads=2 interfaces=\"127.0.0.1:{port}\" monitor_username=\"monitor\" \
                  monitor_password=\"monitor\" {variables} }}\n{peers}\n",
                 dir = dir.display()

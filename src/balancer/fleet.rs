@@ -73,6 +73,13 @@ pub(crate) enum Role {
 }
 
 impl FleetSaved {
+    /// The part that shows whole balancers, and not one node's place in them, for [`Fleet::compare`]. `None` if there is none.
+    pub fn of_whole_balancers(&self) -> Option<Self> {
+        let mut whole = self.clone();
+        whole.balancers.retain(|_, state| matches!(state, SavedState::Proxysql(_)));
+        (!whole.balancers.is_empty()).then_some(whole)
+    }
+
     /// Whether a balancer only lets go of the node when it is desynced. Its drain then includes `wsrep_desync=ON`.
     pub fn drains_by_desync(&self) -> bool {
         self.balancers.values().any(|state| matches!(state, SavedState::Kubernetes(found) if found.by_desync))
@@ -680,6 +687,26 @@ impl Fleet {
             }
         }
         Ok(())
+    }
+
+    /// [`Balancer::compare`] for each balancer that `first` has. One that cannot be compared gets a sentence too.
+    pub async fn compare(&self, first: &FleetSaved) -> Vec<String> {
+        if let Some(permit) = &self.permit
+            && !permit().await
+        {
+            return Vec::new();
+        }
+        let mut differences = Vec::new();
+        for balancer in &self.balancers {
+            let Some(state) = first.balancers.get(balancer.label()) else { continue };
+            match retry_while_unreachable(|| balancer.compare(state)).await {
+                Ok(found) => differences.extend(found),
+                Err(error) => {
+                    differences.push(format!("It is unknown whether a balancer is as the run found it. {error}"))
+                }
+            }
+        }
+        differences
     }
 
     async fn put_back(&self, balancer: &dyn Balancer, saved: &FleetSaved, role: Role) -> Result<(), Error> {

@@ -207,6 +207,12 @@ pub trait Balancer: Send + Sync {
     /// Whether the node is back where it was found as far as sessions go: `None` when it is, else what is missing,
     /// which may come with the next health check.
     fn missing<'a>(&'a self, node: &'a str, saved: &'a SavedState) -> Pending<'a, Option<String>>;
+
+    /// Compares the balancer with what was saved before a run's `first` drain, once every node is back. Takes out what others have
+    /// stored of the run's drains. Returns a sentence on each difference that stays.
+    fn compare<'a>(&'a self, _first: &'a SavedState) -> Pending<'a, Vec<String>> {
+        Box::pin(async { Ok(Vec::new()) })
+    }
 }
 
 /// What was found in one balancer before a drain, for the journal.

@@ -6,6 +6,7 @@
 mod command;
 mod haproxy;
 mod maxscale;
+mod maxscale_server;
 mod proxysql;
 mod proxysql_real;
 mod proxysql_server;

@@ -291,6 +291,93 @@ async fn another_cluster_that_is_down_stays_as_it_is() {
     }
 }
 
+/// `mysql_servers` in memory and on disk, whatever the order of the rows.
+fn stored(server: &Server) -> [String; 2] {
+    let state = server.state();
+    [&state.memory, &state.disk].map(|rows| {
+        let mut rows = rows.clone();
+        rows.sort();
+        State::show(&rows)
+    })
+}
+
+/// While `node` is drained and these ports are `offline`, an administrator saves the runtime table, and a peer fetches it.
+async fn saved_during_a_drain(layout: (&str, Option<Group>, bool), node: &str, offline: Vec<u16>) {
+    let what = format!("{layout:?} {node} {offline:?}");
+    let [own, peer] = [(); 2].map(|()| laid_out(layout.clone()));
+    let both = || fleet(kind(&[own.port, peer.port], "radmin"));
+    let before = stored(&own);
+    let saved = drain(&both(), node).await.unwrap();
+    {
+        let (mut own, mut peer) = (own.state(), peer.state());
+        own.ill.clone_from(&offline);
+        own.check();
+        own.save_from_runtime();
+        peer.fetch(own.runtime.clone());
+        assert_eq!(own.memory.iter().any(|row| row[0] == "9999"), own.group.is_some() && !offline.is_empty(), "{what}");
+        own.ill.clear();
+        own.check();
+        peer.check();
+    }
+    // Another process puts the node back, as after a kill.
+    both().admit(&saved).await.unwrap();
+    assert_eq!([stored(&own), stored(&peer)], [before.clone(), before], "{what}");
+    own.state().check();
+    peer.state().check();
+    assert_eq!(both().compare(&saved).await, [""; 0], "{what}");
+}
+
+#[tokio::test]
+async fn a_save_of_the_runtime_table_loses_no_recorded_row() {
+    const SAVED: &str =
+        "10,1,ONLINE,100,200 10,2,ONLINE,200,200 10,3,ONLINE,300,200 20,1,ONLINE,100,200 20,2,ONLINE,200,200";
+    for layout in layouts().into_iter().chain([(MEMORY, group(1, 2), false), (SAVED, group(1, 0), false)]) {
+        let mut cases = Vec::new();
+        for (node, port, other) in [("n1", 46061, 46063), ("n2", 46062, 46061), ("n3", 46063, 46062)] {
+            let offline = [vec![], vec![port], vec![port, other]];
+            cases.extend(offline.map(|offline| saved_during_a_drain(layout.clone(), node, offline)));
+        }
+        futures_util::future::join_all(cases).await;
+    }
+}
+
+#[tokio::test]
+async fn a_save_after_a_kill_at_a_load_loses_no_row() {
+    for at in ["UPDATE", "INSERT", "LOAD", "DELETE", "DROP"] {
+        let server = Server::start(MEMORY, group(1, 2));
+        let (before, saved) = (stored(&server), of(&server).remember("n3").await.unwrap());
+        assert!(killed_at(&server, at, of(&server).drain(&saved)).await, "{at}");
+        server.state().ill = vec![46063];
+        server.state().check();
+        server.state().save_from_runtime();
+        server.state().ill.clear();
+        of(&server).admit(&saved).await.unwrap();
+        assert_eq!(stored(&server), before, "{at}");
+    }
+}
+
+#[tokio::test]
+async fn the_end_of_a_run_undoes_a_late_fetch_and_names_what_people_have_changed() {
+    let server = Server::start(MEMORY, group(1, 2));
+    let (fleet, before) = (of(&server), stored(&server));
+    let first = drain(&fleet, "n1").await.unwrap();
+    fleet.admit(&first).await.unwrap();
+    let runtime = server.state().runtime.clone();
+    server.state().fetch(runtime);
+    assert_ne!(stored(&server), before);
+    assert_eq!(fleet.compare(&first).await, [""; 0]);
+    assert_eq!(stored(&server), before);
+
+    server.state().memory.retain(|row| row[2] != "46062");
+    let differences = fleet.compare(&first).await;
+    let [difference] = &differences[..] else { panic!("{differences:?}") };
+    assert!(
+        difference.contains("In mysql_servers, 127.0.0.1:46062 had host group 10")
+            && difference.ends_with("has no row.")
+    );
+    assert_eq!(server.state().memory.len(), 2, "the deletion is its author's");
+}
+
 /// The process dies while it waits for the answer to a statement, which is not carried out.
 async fn killed_at(server: &Server, statement: &'static str, work: impl Future<Output = Result<(), Error>>) -> bool {
     server.state().hang_at = Some(statement);

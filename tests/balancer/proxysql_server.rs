@@ -211,6 +211,25 @@ impl State {
         self.check();
     }
 
+    /// SAVE MYSQL SERVERS FROM RUNTIME. A shunned server is stored as ONLINE.
+    pub fn save_from_runtime(&mut self) {
+        self.memory.clone_from(&self.runtime);
+        self.memory.iter_mut().filter(|row| row[STATUS] == "SHUNNED").for_each(|row| row[STATUS] = "ONLINE".into());
+    }
+
+    /// A peer of a ProxySQL cluster fetches this runtime table, and by default saves it to memory and disk.
+    pub fn fetch(&mut self, runtime: Vec<Row>) {
+        self.runtime = runtime;
+        self.save_from_runtime();
+        self.disk.clone_from(&self.memory);
+    }
+
+    /// The table that a statement changes, and the rest of the statement.
+    fn table<'a>(&mut self, sql: &'a str) -> (&mut Vec<Row>, &'a str) {
+        let (before, rest) = sql.split_once("mysql_servers ").unwrap();
+        (if before.ends_with("disk.") { &mut self.disk } else { &mut self.memory }, rest)
+    }
+
     /// An administrator gives a node another weight and a comment, in all its rows.
     pub fn edit(&mut self, port: &str, weight: Option<&str>, comment: &str) {
         for row in self.memory.iter_mut().filter(|row| row[2] == port) {
@@ -350,6 +369,7 @@ impl State {
                 let hostgroups: &[&str] = if self.replication { &["10", "20"] } else { &[] };
                 table(&["hostgroup"], hostgroups.iter().map(|hostgroup| vec![(*hostgroup).to_owned()]).collect())
             }
+            _ if sql.contains(" FROM disk.mysql_servers") => servers(&self.disk),
             _ if sql.contains(" FROM mysql_servers") => servers(&self.memory),
             _ if sql.contains(" FROM runtime_mysql_servers") => servers(&self.runtime),
             _ if sql.contains(" FROM mysql_galera_hostgroups") => group(&self.memory_group),
@@ -395,10 +415,10 @@ impl State {
         if sql.starts_with("UPDATE runtime_") {
             return Answer::Ok(1, String::new()); // And changes nothing.
         }
-        let rest = sql.strip_prefix("UPDATE mysql_servers SET ").unwrap();
-        let (set, wanted) = rest.split_once(" WHERE ").unwrap();
+        let (table, rest) = self.table(sql);
+        let (set, wanted) = rest.strip_prefix("SET ").unwrap().split_once(" WHERE ").unwrap();
         let mut affected = 0;
-        for row in self.memory.iter_mut().filter(|row| matches(row, wanted)) {
+        for row in table.iter_mut().filter(|row| matches(row, wanted)) {
             affected += 1;
             for change in set.split(',') {
                 let (column, value) = change.split_once('=').unwrap();
@@ -409,13 +429,13 @@ impl State {
     }
 
     fn insert(&mut self, sql: &str) -> Answer {
-        let rest = sql.strip_prefix("INSERT INTO mysql_servers (").unwrap();
-        let (columns, values) = rest.trim_end_matches(')').split_once(") VALUES (").unwrap();
+        let (table, rest) = self.table(sql);
+        let (columns, values) = rest.trim_matches(['(', ')']).split_once(") VALUES (").unwrap();
         let mut row: Row = Default::default();
         for (column, value) in columns.split(',').zip(values.split(',')) {
             row[at(column)] = unquoted(value);
         }
-        if self.memory.iter().any(|other| other[..3] == row[..3]) {
+        if table.iter().any(|other| other[..3] == row[..3]) {
             return Answer::Error(
                 1045,
                 "ProxySQL Admin Error: UNIQUE constraint failed: mysql_servers.hostgroup_id, mysql_servers.hostname, \
@@ -423,15 +443,15 @@ impl State {
                     .into(),
             );
         }
-        self.memory.push(row);
+        table.push(row);
         Answer::Ok(1, String::new())
     }
 
     fn delete(&mut self, sql: &str) -> Answer {
-        let wanted = sql.strip_prefix("DELETE FROM mysql_servers WHERE ").unwrap();
-        let before = self.memory.len();
-        self.memory.retain(|row| !matches(row, wanted));
-        Answer::Ok((before - self.memory.len()) as u64, String::new())
+        let (table, rest) = self.table(sql);
+        let (wanted, before) = (rest.strip_prefix("WHERE ").unwrap(), table.len());
+        table.retain(|row| !matches(row, wanted));
+        Answer::Ok((before - table.len()) as u64, String::new())
     }
 }
 

@@ -64,7 +64,7 @@ impl Site {
     }
 
     /// Without a `server_dir` the nodes run the system's server, and can only be restarted.
-    async fn of_server(name: &str, server_dir: Option<PathBuf>, extra_my_cnf: &str) -> Self {
+    pub async fn of_server(name: &str, server_dir: Option<PathBuf>, extra_my_cnf: &str) -> Self {
         let folder = server_dir.as_deref().and_then(Path::parent).unwrap_or(Path::new("")).display().to_string();
         let options = Options { server_dir, extra_my_cnf: extra_my_cnf.into(), ..Options::default() };
         let sandbox = Scoped::up(name, &options).await.unwrap();
@@ -86,7 +86,7 @@ impl Site {
     }
 
     /// Writes `[upgrade]` with this shell.
-    fn configure(&self, shell: &str, settle: Duration) {
+    pub fn configure(&self, shell: &str, settle: Duration) {
         let toml = self.sandbox.schema_toml();
         let text = std::fs::read_to_string(&toml).unwrap();
         let text = text.split("\n[upgrade]").next().unwrap();

@@ -1,5 +1,7 @@
 //! A drain that somebody's SAVE MYSQL SERVERS TO DISK has stored, or a peer. ProxySQL's next start would take the node out for good.
 
+use std::collections::BTreeSet;
+
 use super::admin::Admin;
 use super::layout::Tables;
 use super::servers::{Server, ServerRow, change_statements};
@@ -9,32 +11,41 @@ const DISK_TABLE: &str = "disk.mysql_servers";
 
 impl ProxySql {
     /// Empty if the table cannot be read.
-    pub(super) async fn rows_on_disk(&self, admin: &mut Admin, server: Server<'_>) -> Vec<ServerRow> {
-        let mut rows = self.server_rows(admin, DISK_TABLE).await.unwrap_or_default();
-        rows.retain(|row| row.server() == server);
-        rows
+    pub(super) async fn rows_on_disk(&self, admin: &mut Admin) -> Vec<ServerRow> {
+        self.server_rows(admin, DISK_TABLE).await.unwrap_or_default()
     }
 
-    /// Changes only the marks of the drain. A SAVE would also store edits that nobody has meant to keep.
-    pub(super) async fn take_drain_off_disk(&self, admin: &mut Admin, found: &BeforeDrain) {
-        if found.disk.iter().any(ServerRow::blocks_new_sessions) {
-            return;
-        }
-        let (now, given) = (self.rows_on_disk(admin, found.server()).await, self.given_limits());
-        let restore = |row: &ServerRow| match row.blocks_new_sessions() {
-            true => found.tables.restored_row(row, &found.tables.memory, &given),
-            false => row.clone(),
-        };
-        for sql in change_statements(DISK_TABLE, &now, &Vec::from_iter(now.iter().map(restore))) {
-            if let Err(error) = admin.change(&sql).await {
-                tracing::warn!("{} {error}", drain_on_disk(found.server()));
+    /// Takes the marks of the drain of `returned` off the disk, and a monitor's layout that was stored in the place of the recorded
+    /// rows. A SAVE would also store edits that nobody has meant to keep. Returns the rows there, if they can be read.
+    pub(super) async fn restore_disk(
+        &self,
+        admin: &mut Admin,
+        found: &BeforeDrain,
+        returned: Option<Server<'_>>,
+    ) -> Option<Vec<ServerRow>> {
+        let (was, now) = (&found.tables, self.server_rows(admin, DISK_TABLE).await.ok()?);
+        // If the disk was behind, somebody may have saved on purpose, and the recorded rows say nothing about it.
+        let was_saved = BTreeSet::from_iter(&found.disk) == BTreeSet::from_iter(&was.memory);
+        let mut rows = if was_saved { was.as_listed(&now, was, returned) } else { now.clone() };
+        let is_marked = |row: &ServerRow| Some(row.server()) == returned && row.blocks_new_sessions();
+        if !found.disk.iter().any(is_marked) {
+            let given = self.given_limits();
+            for row in rows.iter_mut().filter(|row| is_marked(row)) {
+                *row = was.restored_row(row, &was.memory, &given);
             }
         }
+        for sql in change_statements(DISK_TABLE, &now, &rows) {
+            if let Err(error) = admin.change(&sql).await {
+                tracing::warn!("ProxySQL's disk could not be put back. Run SAVE MYSQL SERVERS TO DISK. {error}");
+                return Some(now);
+            }
+        }
+        Some(rows)
     }
 
     /// A sentence on each node that takes sessions now, and would not after a restart.
     pub(super) async fn describe_drains_on_disk(&self, admin: &mut Admin, tables: &Tables) -> Vec<String> {
-        let disk = self.server_rows(admin, DISK_TABLE).await.unwrap_or_default();
+        let disk = self.rows_on_disk(admin).await;
         let servers = self.servers.values().map(|(host, port)| (host.as_str(), *port));
         let is_out_on_disk = |server: &Server<'_>| {
             let mut rows = disk.iter().filter(|row| row.server() == *server).peekable();

@@ -112,7 +112,7 @@ impl Tables {
     }
 
     /// Whether a monitor decides which servers are in the host group.
-    fn is_managed_by_monitor(&self, hostgroup: u32) -> bool {
+    pub(super) fn is_managed_by_monitor(&self, hostgroup: u32) -> bool {
         self.group(hostgroup).is_some() || self.moved.contains(&hostgroup)
     }
 
@@ -183,7 +183,7 @@ impl Tables {
         node: Server<'_>,
         ours: impl Fn(u32) -> bool,
     ) -> Vec<ServerRow> {
-        self.with_drain_marks(self.memory_without_leftovers(found, node), node, ours)
+        self.with_drain_marks(self.as_listed(&self.memory, found, Some(node)), node, ours)
     }
 
     /// Whether a row of a LOAD would take sessions. One of a shunned server is ONLINE there only until ProxySQL finds it down again.
@@ -228,51 +228,6 @@ impl Tables {
         Ok(())
     }
 
-    /// `mysql_servers` without the rows that a monitor has made. They are there after the fetch from a peer, and after a LOAD
-    /// that was cut off.
-    fn memory_without_leftovers(&self, found: &Tables, node: Server<'_>) -> Vec<ServerRow> {
-        let ours = |row: &ServerRow| {
-            found.runtime_rows_of(row.server()).any(|was| {
-                row.attributes() == was.attributes()
-                    || row.server() == node && row.attributes() == was.zeroed().attributes()
-            })
-        };
-        let mut rows: Vec<ServerRow> = self
-            .memory
-            .iter()
-            .filter_map(|row| {
-                if !self.is_managed_by_monitor(row.hostgroup) || !ours(row) {
-                    return Some(row.clone());
-                }
-                let is_drained = row.server() == node && row.weight == 0 && row.max_connections == 0;
-                let Some(was) = row_with_same_key(&found.memory, row) else {
-                    let is_made = is_drained || row_with_same_key(&found.runtime, row).is_some();
-                    return (!is_made).then(|| row.clone());
-                };
-                let was = if is_drained { was.zeroed() } else { was.clone() };
-                let status = if row.status == "SHUNNED" { was.status.clone() } else { row.status.clone() };
-                Some(ServerRow { status, ..was })
-            })
-            .collect();
-        // What was published lacks the rows that no monitor lets come into force.
-        let stands_in = |was: &ServerRow| {
-            let is_heir = |group: &GaleraGroup| {
-                let has_node = |row: &ServerRow| row.server() == node && row.hostgroup == group.backup;
-                was.hostgroup == group.backup && self.memory.iter().any(has_node)
-            };
-            row_with_same_key(&self.memory, was).is_some() || self.group(was.hostgroup).is_some_and(is_heir)
-        };
-        if found.live_rows().filter(|was| self.is_managed_by_monitor(was.hostgroup)).all(stands_in) {
-            let lost = found.memory.iter().filter(|was| {
-                self.is_managed_by_monitor(was.hostgroup)
-                    && row_with_same_key(&self.memory, was).is_none()
-                    && row_with_same_key(&found.runtime, was).is_none()
-            });
-            rows.extend(lost.cloned());
-        }
-        rows
-    }
-
     /// One row of the drained node as it was `found`, with what people have changed since.
     pub(super) fn restored_row(&self, row: &ServerRow, found: &[ServerRow], given: &Given) -> ServerRow {
         let of_node = || found.iter().filter(|was| was.server() == row.server());
@@ -298,7 +253,8 @@ impl Tables {
 
     /// Weights and connections that people have given the node since it was `found`, and that a drain takes from it again.
     pub(super) fn limits_given_since(&self, found: &Tables, node: Server<'_>) -> Given {
-        let rows = self.memory.iter().filter(|row| row.server() == node && self.group(row.hostgroup).is_some());
+        let listed = self.as_listed(&self.memory, found, Some(node));
+        let rows = listed.iter().filter(|row| row.server() == node && self.group(row.hostgroup).is_some());
         rows.map(|row| {
             let was = row_with_same_key(&found.memory, row);
             let new =
@@ -322,7 +278,7 @@ impl Tables {
         let repair = |row: ServerRow| {
             if row.server() == node { self.restored_row(&row, &found.memory, given) } else { row }
         };
-        self.memory_without_leftovers(found, node).into_iter().map(repair).collect()
+        self.as_listed(&self.memory, found, Some(node)).into_iter().map(repair).collect()
     }
 
     /// What a LOAD has to publish so that `node` is back. It changes only the rows of the node and of its heir, so it undoes
@@ -523,18 +479,18 @@ fn promote_backup_writer(
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::super::servers::tests::rows;
     use super::*;
 
     const NODE3: Server<'static> = ("127.0.0.1", 46063);
-    const NODE2: Server<'static> = ("127.0.0.1", 46062);
+    pub(in super::super) const NODE2: Server<'static> = ("127.0.0.1", 46062);
 
     fn plain(memory: &str, runtime: &str) -> Tables {
         Tables { memory: rows(memory), runtime: rows(runtime), ..Tables::default() }
     }
 
-    fn galera(memory: &str, runtime: &str) -> Tables {
+    pub(in super::super) fn galera(memory: &str, runtime: &str) -> Tables {
         let groups = vec![GaleraGroup {
             writer: 10,
             backup: 20,
@@ -546,14 +502,14 @@ mod tests {
         Tables { groups, ..plain(memory, runtime) }
     }
 
-    fn sorted(mut rows: Vec<ServerRow>) -> Vec<ServerRow> {
+    pub(in super::super) fn sorted(mut rows: Vec<ServerRow>) -> Vec<ServerRow> {
         rows.sort();
         rows
     }
 
-    const MEMORY: &str = "10,1,ONLINE,100,200 10,2,ONLINE,200,200 10,3,ONLINE,300,200";
+    pub(in super::super) const MEMORY: &str = "10,1,ONLINE,100,200 10,2,ONLINE,200,200 10,3,ONLINE,300,200";
     /// The layout of one writer among three, as measured (max_writers=1, writer_is_also_reader=0).
-    const ONE_WRITER: &str =
+    pub(in super::super) const ONE_WRITER: &str =
         "10,1,SHUNNED,100,200 10,2,SHUNNED,200,200 10,3,ONLINE,300,200 20,1,ONLINE,100,200 20,2,ONLINE,200,200";
 
     #[test]

@@ -3,11 +3,14 @@
 //! Its configuration has three floors: disk, memory (what an administrator edits) and runtime (what is in force). A LOAD
 //! publishes the whole memory table, so for that moment the table holds what is in force, and afterwards what its
 //! administrator left there. `layout.rs` decides what to write, `publish.rs` writes it, and `disk.rs` takes out a drain that
-//! somebody has saved. `monitor.rs` waits for a healthy node that is offline for a moment.
+//! somebody has saved. `listed.rs` finds the administrator's rows again after a save of the runtime table, and `compare.rs` ends a
+//! run. `monitor.rs` waits for a healthy node that is offline for a moment.
 
 mod admin;
+mod compare;
 mod disk;
 mod layout;
+mod listed;
 mod monitor;
 mod publish;
 mod servers;
@@ -87,7 +90,7 @@ pub struct BeforeDrain {
     tables: Tables,
     /// `ProxySQL_Uptime` in seconds: a lower one later means a restart.
     uptime: u64,
-    /// The server's rows on disk. Formats up to 8 do not have them.
+    /// The rows on disk. Formats 9 and 10 have only those of this server, and earlier ones none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     disk: Vec<ServerRow>,
 }
@@ -207,7 +210,7 @@ impl ProxySql {
             Err(error) if error.trouble == Trouble::NotObeyed
         );
         if result.is_ok() && matches!(change, Direction::Return { .. }) {
-            self.take_drain_off_disk(&mut admin, found).await;
+            self.restore_disk(&mut admin, found, Some(found.server())).await;
         }
         admin.close().await;
         result
@@ -327,7 +330,7 @@ impl ProxySql {
         let expected = expected.map_err(|why| self.error(Trouble::Refused, why))?;
         self.checked_runtime_for_drain(&mut admin, &expected, (host, port)).await?;
         let uptime = self.uptime(&mut admin).await?;
-        let disk = self.rows_on_disk(&mut admin, (host, port)).await;
+        let disk = self.rows_on_disk(&mut admin).await;
         admin.close().await;
         Ok(BeforeDrain { host: host.to_owned(), port, tables, uptime, disk })
     }
@@ -690,6 +693,10 @@ impl Balancer for ProxySql {
 
     fn admit_read_only<'a>(&'a self, _node: &'a str, saved: &'a SavedState) -> Pending<'a, ()> {
         Box::pin(async move { self.put_back(self.before_drain(saved)?, true).await })
+    }
+
+    fn compare<'a>(&'a self, first: &'a SavedState) -> Pending<'a, Vec<String>> {
+        Box::pin(async move { self.compare_with_start(self.before_drain(first)?).await })
     }
 
     fn missing<'a>(&'a self, _node: &'a str, saved: &'a SavedState) -> Pending<'a, Option<String>> {

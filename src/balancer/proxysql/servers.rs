@@ -66,6 +66,16 @@ impl ServerRow {
         matches!(&*self.status, "OFFLINE_SOFT" | "OFFLINE_HARD") || (self.weight == 0 && self.max_connections == 0)
     }
 
+    /// `OFFLINE_HARD`: ProxySQL treats the server as one that it does not have.
+    pub(super) fn is_removed(&self) -> bool {
+        self.status == "OFFLINE_HARD"
+    }
+
+    /// The row as a SAVE or a peer stores it: a shunned server is ONLINE there.
+    pub(super) fn as_saved(&self) -> Self {
+        if self.status.starts_with("SHUNNED") { self.with_status("ONLINE") } else { self.clone() }
+    }
+
     /// The row with neither weight nor connections: a Galera monitor leaves that alone.
     pub(super) fn zeroed(&self) -> Self {
         Self { weight: 0, max_connections: 0, ..self.clone() }

@@ -3,7 +3,7 @@
 use super::journal_writer::JournalWriter;
 use super::reporter::{Listener, Reporter};
 use super::sampler::Sampler;
-use crate::balancer::Fleet;
+use crate::balancer::{Fleet, FleetSaved};
 use crate::cluster::Connector;
 use crate::report::track::Segment;
 
@@ -17,6 +17,8 @@ pub(crate) struct ActiveRun<'a> {
     pub(crate) sampler: Option<Sampler>,
     /// Whether a balancer has lost the drain, and so may have sent clients to the drained node.
     pub(crate) drain_was_lost: bool,
+    /// The balancers before the run's first drain, with which they are compared at its end. It is saved in the journal.
+    pub(crate) balancers_at_start: Option<FleetSaved>,
 }
 
 impl<'a> ActiveRun<'a> {
@@ -28,7 +30,15 @@ impl<'a> ActiveRun<'a> {
     ) -> Self {
         fleet.ask_before_repairs(writer.permit());
         let reporter = Reporter::new(writer.run(), sink);
-        Self { connector: connector.clone(), fleet, writer, reporter, sampler: None, drain_was_lost: false }
+        Self {
+            connector: connector.clone(),
+            fleet,
+            writer,
+            reporter,
+            sampler: None,
+            drain_was_lost: false,
+            balancers_at_start: None,
+        }
     }
 
     pub(crate) fn id(&self) -> &str {

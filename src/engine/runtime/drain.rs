@@ -24,8 +24,11 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const DEFAULT_READY_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// What has to be put back after a drain of `node`. `standby` gives up its `read_only` before that drain. Changes nothing.
-pub(crate) async fn remember(run: &ActiveRun<'_>, node: &str, standby: Option<&str>) -> Result<FleetSaved, Error> {
+pub(crate) async fn remember(run: &mut ActiveRun<'_>, node: &str, standby: Option<&str>) -> Result<FleetSaved, Error> {
     let saved = run.fleet.remember_with_standby(node, standby).await?;
+    if run.balancers_at_start.is_none() {
+        run.balancers_at_start = saved.of_whole_balancers();
+    }
     Ok(FleetSaved { had_read_only: read_only::has_read_only(&run.connector, node).await == Some(true), ..saved })
 }
 
@@ -216,4 +219,12 @@ pub(crate) fn report_admitted(run: &ActiveRun<'_>, node: &str, started: Instant)
     let seconds = started.elapsed().as_secs_f64();
     run.reporter.report(Event::Admitted { node: node.to_owned(), seconds });
     seconds
+}
+
+/// Ends a run whose nodes are all back: a sentence on each thing in which a balancer is not as the run found it.
+pub(crate) async fn compare_balancers(run: &ActiveRun<'_>) -> Vec<String> {
+    match &run.balancers_at_start {
+        Some(first) => Box::pin(run.fleet.compare(first)).await,
+        None => Vec::new(),
+    }
 }

@@ -21,6 +21,8 @@ const BALANCER_OUTAGE_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The key of the journal note with the balancer state that a node was given back.
 const ADMITTED_NOTE_KEY: &str = "admitted";
+/// The key of the journal note with the balancers before the run's first drain. It belongs to no node.
+pub(super) const AT_START_NOTE_KEY: &str = "balancers-at-start";
 
 impl Runner<'_> {
     /// Drains the node in all balancers, and waits for its sessions to end.
@@ -37,7 +39,10 @@ impl Runner<'_> {
                 saved
             }
             None => {
-                let saved = drain::remember(&self.run, name, None).await.map_err(|error| error.to_string())?;
+                let saved = drain::remember(&mut self.run, name, None).await.map_err(|error| error.to_string())?;
+                if self.run.balancers_at_start.is_some() && self.read_note::<Value>("", AT_START_NOTE_KEY).is_none() {
+                    self.write_note("", AT_START_NOTE_KEY, json!(self.run.balancers_at_start)).await?;
+                }
                 self.write_note(name, BALANCERS_NOTE_KEY, json!(saved)).await?;
                 saved
             }
@@ -178,6 +183,14 @@ impl Runner<'_> {
         }
         self.report(UpgradeEvent::PutBack, node, format!("{node} is back in service, as it was."));
         StepResult::Done { note: String::new(), seconds_milli: 0 }
+    }
+
+    /// Once every node is back: a sentence on each thing in which a balancer is not as the run found it.
+    pub(super) async fn compare_balancers(&self) -> Vec<String> {
+        if self.plan.nodes.iter().any(|node| self.saved_balancer_state(&node.name).is_some()) {
+            return Vec::new();
+        }
+        drain::compare_balancers(&self.run).await
     }
 
     /// Clears the node's saved balancer state from the journal, so that a later drain does not mistake it for its own.

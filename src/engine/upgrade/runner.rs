@@ -10,6 +10,7 @@ use serde_json::{Map, Value, json};
 use tokio::sync::watch;
 
 use super::bundle::Bundle;
+use super::drain::AT_START_NOTE_KEY;
 use super::hosts::Hosts;
 use super::schema_fingerprint::Fingerprints;
 use super::{Confirm, finished, is_out_of_service_during, observe};
@@ -102,11 +103,12 @@ impl<'a> Runner<'a> {
         settings: &'a Settings,
         connector: &'a Connector,
         hosts: &'a Hosts,
-        run: ActiveRun<'a>,
+        mut run: ActiveRun<'a>,
         plan: UpgradePlan,
         record: Vec<Entry>,
         pacer: Pacer,
     ) -> Result<Self, Failure> {
+        run.balancers_at_start = last_note(&record, "", AT_START_NOTE_KEY);
         let first_signal = Stop::on_request();
         let (signals, cause) = listen_for_stop_signals(first_signal.clone())?;
         Ok(Self {
@@ -419,6 +421,8 @@ impl<'a> Runner<'a> {
 
     async fn finish(mut self, ending: Ending) -> Result<String, Failure> {
         self.restore_timers().await;
+        let left = self.compare_balancers().await;
+        left.iter().for_each(|difference| self.run.reporter.hint(difference.clone()));
         let noun = self.plan.noun();
         let (state, failure) = match &ending {
             Ending::Complete => (RunState::Done, None),
@@ -468,6 +472,7 @@ impl<'a> Runner<'a> {
             "parts": self.time_breakdown(wall).json(),
             "seconds": self.seconds,
             "joins": self.joins,
+            "left": left,
             "reason": failure.as_ref().map(|failure| failure.message.clone()),
         });
         self.run.stop_sampling().await;

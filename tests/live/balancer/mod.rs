@@ -5,6 +5,12 @@ mod haproxy;
 mod load;
 mod maxscale;
 mod proxysql;
+#[allow(dead_code, reason = "the tests of the driver use the rest")]
+#[path = "../../balancer/proxysql_server.rs"]
+mod proxysql_server;
+mod stand_ins;
+#[path = "../../balancer/wire.rs"]
+mod wire;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -26,6 +32,7 @@ pub fn tests() -> Vec<Test> {
         .chain(load::tests())
         .chain(proxysql::tests())
         .chain(maxscale::tests())
+        .chain(stand_ins::tests())
         .collect()
 }
 

@@ -26,6 +26,7 @@ pub fn tests() -> Vec<Test> {
         test!(Search, proxysql_with_three_writers),
         test!(Search, proxysql_with_readers_by_hand),
         test!(Search, proxysql_with_a_peer),
+        test!(Search, proxysql_peers_that_save_their_runtime),
         test!(Search, proxysql_that_restarts),
         test!(Search, proxysql_with_pinned_sessions),
         test!(Search, proxysql_with_read_only_readers),
@@ -277,6 +278,41 @@ async fn proxysql_with_a_peer() -> Outcome {
         for (at, proxy) in proxies.iter().enumerate() {
             assert_eq!(failed(&loads[at], from[at]), [], "{}", layout.name);
             settled(proxy, &before[at], layout.name).await;
+        }
+    }
+    Ok(())
+}
+
+/// In each turn the node stands in the offline group, and both peers store that. One run is killed there.
+async fn proxysql_peers_that_save_their_runtime() -> Outcome {
+    let (sandbox, proxies, config) = cluster(2).await;
+    sandbox.nodes()[0].execute("CREATE DATABASE d; CREATE TABLE d.t (id INT PRIMARY KEY)").await?;
+    ONE_WRITER[2].apply(&proxies, &sandbox).await;
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    let before = [proxies[0].servers().await, proxies[1].servers().await];
+    for way_on in [None, Some("resume"), Some("abort")] {
+        let mut run = Running::in_step(&config, &["apply", "--yes", "--method=rsu", "-e", "ALTER TABLE d.t FORCE"]);
+        for _ in 0..if way_on.is_some() { 1 } else { 3 } {
+            assert!(run.until("rsu_proven", 1));
+            for proxy in &proxies {
+                let is_offline = |row: &String| row.starts_with("9999,");
+                until("the node is offline", async || {
+                    proxy.servers().await["runtime_mysql_servers"].iter().any(is_offline)
+                })
+                .await;
+                proxy.run_all(&["SAVE MYSQL SERVERS FROM RUNTIME".into(), "SAVE MYSQL SERVERS TO DISK".into()]).await;
+            }
+        }
+        if let Some(command) = way_on {
+            run.child.kill().unwrap();
+            run.end();
+            schema_with(&config, &[command, "--yes"]).expect_code(0);
+        } else {
+            run.let_go();
+            assert_eq!(run.end(), 0);
+        }
+        for (proxy, before) in proxies.iter().zip(&before) {
+            settled(proxy, before, way_on.unwrap_or("apply")).await;
         }
     }
     Ok(())

@@ -227,10 +227,16 @@ async fn journal(executor: &mut Executor<'_>, state: &State, action: &Action) ->
     }
 }
 
+/// The key under which a journal entry has the balancers from before the run's first drain.
+pub(crate) const BALANCERS_AT_START_KEY: &str = "balancers_at_start";
+
 /// The body of a journal entry of a run in progress.
 pub(crate) fn journal_entry(state: &State, rotation: &BTreeMap<String, FleetSaved>, cx: &Context<'_>) -> Value {
     let mut body = journal_entry_body(state, rotation, cx.gtids);
     cx.nodes.store_watches(&mut body);
+    if let Some(first) = &cx.run.balancers_at_start {
+        body[BALANCERS_AT_START_KEY] = json!(first);
+    }
     body
 }
 

@@ -18,6 +18,7 @@ use super::{earlier, session, trigger_cache, verify};
 use crate::engine::Signals;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::safeguard::mode::Mode;
+use crate::engine::runtime::drain;
 use crate::engine::runtime::hang::last_look;
 use crate::engine::runtime::past_runs::{PROGRAM_DIGESTS_KEY, program_digests};
 use crate::event::{Aborts, Event};
@@ -57,6 +58,9 @@ pub(super) fn run_and_verify<'a>(
         clean_up(&mut executor, machine.state(), &mut ending).await;
         Box::pin(leave_servers_as_found(&mut executor.cx, machine.state().goal, &mut ending)).await;
         let rows_compared = verify::rows::at_the_end(&mut executor.cx, machine.state(), &mut ending, signals).await;
+        if executor.turns.out.is_empty() {
+            ending.left.extend(drain::compare_balancers(&executor.cx.run).await);
+        }
         Box::pin(conclude(executor, &machine, Facts { command, stopped_at, rows_compared }, ending)).await
     })
 }

@@ -117,6 +117,8 @@ pub(crate) async fn take_over(
     let mut nodes = nodes_of(&plan, connector, settings)?;
     found.last.iter().for_each(|entry| nodes.load_watches(&entry.body));
     let mut cx = Context { gtids, ..Context::new(ActiveRun::new(connector, fleet, writer, sink), &plan, nodes) };
+    let at_start = found.last.as_ref().map(|entry| &entry.body[drive::BALANCERS_AT_START_KEY]);
+    cx.run.balancers_at_start = at_start.and_then(|saved| serde_json::from_value(saved.clone()).ok());
     let replanned = match Box::pin(bring_up_to_date(&mut cx, &found, &mut state, &rotation, settings)).await {
         Ok(replanned) => replanned,
         Err(fault) => {

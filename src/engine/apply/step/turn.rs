@@ -46,11 +46,11 @@ pub(crate) struct Turns {
 
 impl Turns {
     /// Saves a node's balancer state, so that the journal has it before the drain changes it.
-    pub(crate) async fn save_balancer_state(&mut self, cx: &Context<'_>, node: usize) -> Result<(), Fault> {
+    pub(crate) async fn save_balancer_state(&mut self, cx: &mut Context<'_>, node: usize) -> Result<(), Fault> {
         let name = cx.nodes.name(node);
         if let Entry::Vacant(entry) = self.out.entry(name.clone()) {
-            let captured = drain::remember(&cx.run, &name, cx.plan.read_only_standby_of(&name));
-            let saved = captured.await.map_err(|error| {
+            let captured = drain::remember(&mut cx.run, &name, cx.plan.read_only_standby_of(&name)).await;
+            let saved = captured.map_err(|error| {
                 let kind = match error.trouble {
                     Trouble::Unreachable | Trouble::Forbidden => FaultKind::Unobservable,
                     _ => FaultKind::Refused,
