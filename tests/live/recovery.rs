@@ -27,7 +27,7 @@ async fn shop(sandbox: &Sandbox, name: &str) -> Result<(), Error> {
 }
 
 async fn snapshot(sandbox: &Sandbox, name: &str) -> Snapshot {
-    Snapshot::take(&sandbox.nodes()[0], name, &[]).await.unwrap()
+    Snapshot::take(&sandbox.nodes()[0], name, &[]).await.unwrap().without_history()
 }
 
 fn last_run(sandbox: &Sandbox) -> Value {

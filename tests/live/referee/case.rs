@@ -16,7 +16,7 @@
 //!
 //! | setting | meaning |
 //! |---|---|
-//! | `expect` | `run`; `refusal`; `failure`: the plain client fails, and so must the run; `foreseen failure`: the plan says so |
+//! | `expect` | `run`; `refusal`; `failure`: the plain client fails, and so must the run; `foreseen failure`: the plan says so; `question`: a followed case ends at one that has a cause |
 //! | `tier` | `quick` or `long`; left out: `full` |
 //! | `methods used` | all that a run takes, as `Run::methods` names them; `none` where its events show none |
 //! | `refusal says` | words of the refusal |
@@ -42,12 +42,15 @@
 //! | `follow` | `next`: each `Next:` is followed to the end, and `pairs` judges. Only such a case has the settings below |
 //! | `seems large` | a table whose statistics claim two million rows |
 //! | `fault` | `SIGKILL 20 ms after step 3`, or `SIGTERM`: a step is a line of progress |
-//! | `may ask` | `yes`: the run may stop to ask whether the values that clients have stored stay |
+//! | `may ask` | codes that the run has cause to ask: `no-rollback`, and the right one of `keep-client-values` and `recompute-values` |
+//! | `client breaks` | conditions of a roll that the client does not keep, so the operator does not accept them |
+//! | `allows` | leniencies for rows that only some cases get: `filled-by-client`, `source-stays`, `moved-row` |
+//! | `may end` | other outcomes than the expected one to which a race can lead, as a trial prints them |
 //! | `fills`, `stamps`, `triggers write` | what its backfills, ON UPDATE, and the table's UPDATE triggers write, as `table` or `table.column` |
 
 use std::fmt;
 
-const SETTINGS: [&str; 31] = [
+const SETTINGS: [&str; 34] = [
     "tables",
     "expect",
     "tier",
@@ -76,6 +79,9 @@ const SETTINGS: [&str; 31] = [
     "seems large",
     "fault",
     "may ask",
+    "client breaks",
+    "allows",
+    "may end",
     "fills",
     "stamps",
     "triggers write",
@@ -134,10 +140,13 @@ impl Case {
         self.all(key).next()
     }
 
-    /// Of 3,874 prepared statements that a plain ALTER aborted, the server answered two with 1317 in the place of 1213 (10.11.19).
-    pub fn client_may_get(&self, code: u16) -> bool {
-        let prepares = self.get("client habit").is_some_and(|habit| habit.starts_with("prepared"));
-        self.words("client may get").contains(&code.to_string().as_str()) || prepares && code == 1317
+    pub fn may_ask(&self, code: &str) -> bool {
+        self.words("may ask").contains(&code)
+    }
+
+    /// The right answer on the values that its client stores in new columns, if it stores any.
+    pub fn answer_on_values(&self) -> Option<&str> {
+        self.words("may ask").into_iter().find(|code| code.ends_with("-values"))
     }
 
     pub fn words<'a>(&'a self, key: &'a str) -> Vec<&'a str> {

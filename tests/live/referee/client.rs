@@ -12,6 +12,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use super::case::Case;
+use super::leniency::{Leniency, Used};
 use super::servers::{DATABASE, Trouble, load};
 use crate::support::{PATIENCE, shared, until};
 
@@ -27,6 +28,9 @@ const TRANSIENT: [u16; 3] = [1047, LOCK_WAIT, 1213];
 const LOCK_WAIT: u16 = 1205;
 /// The connection was ended, so the statement may have been committed or not.
 const KILLED: u16 = 1927;
+const INTERRUPTED: u16 = 1317;
+/// Errors that `docs/troubleshooting/errors.md` gives clients beside any migration, with words of their message.
+const STATED_ERRORS: [(u16, &str); 2] = [(1020, "Record has changed"), (1064, "has an error in its body")];
 
 #[derive(Clone, Copy, PartialEq)]
 pub enum Order {
@@ -46,8 +50,8 @@ pub struct Write {
 pub struct Ledger {
     pub sent: usize,
     pub writes: Vec<Write>,
-    /// Errors that are not transient, each with its first message and statement.
-    pub errors: BTreeMap<u16, String>,
+    /// Errors that are not transient, each time with its message and statement.
+    pub errors: BTreeMap<u16, Vec<String>>,
 }
 
 /// The case's habit, with procedures for its statements if that needs them.
@@ -218,6 +222,32 @@ impl Ledger {
         if writes.is_empty() { String::new() } else { format!("{}{};\n", own_session(case), writes.join(";\n")) }
     }
 
+    pub fn note_error(&mut self, code: u16, text: String) {
+        self.errors.entry(code).or_default().push(text);
+    }
+
+    /// The errors that neither the case nor a leniency allows, each with one message. A plan may still have foretold them.
+    pub fn wrong_errors(&self, case: &Case, used: &mut Used) -> Vec<(u16, &str)> {
+        let prepares = case.get("client habit").is_some_and(|habit| habit.starts_with("prepared"));
+        let mut wrong = Vec::new();
+        for (&code, texts) in &self.errors {
+            if case.words("client may get").contains(&code.to_string().as_str()) {
+                continue;
+            }
+            let is_stated = |text: &str| {
+                case.get("follow").is_some() && STATED_ERRORS.iter().any(|it| it.0 == code && text.contains(it.1))
+            };
+            if code == INTERRUPTED && prepares && texts.len() == 1 {
+                used.insert(Leniency::Interrupted);
+            } else if let Some(text) = texts.iter().find(|text| !is_stated(text)) {
+                wrong.push((code, text.as_str()));
+            } else {
+                used.insert(Leniency::StatedError);
+            }
+        }
+        wrong
+    }
+
     /// Sends a statement, and notes it as `sql`. False if the connection has ended, or is about to: a run ends that of a stale
     /// statement.
     async fn send(&mut self, connection: &mut Connection<'_>, sent: &str, sql: String) -> bool {
@@ -227,7 +257,7 @@ impl Ledger {
             Ok(_) => self.writes.push(Write { sql, acknowledged: Some(Timestamp::now()) }),
             Err(Error::Server(error)) if TRANSIENT.contains(&error.code) => return error.code != LOCK_WAIT,
             Err(Error::Server(error)) if error.code != KILLED => {
-                self.errors.entry(error.code).or_insert_with(|| format!("{} <- {sent:.120}", error.message));
+                self.note_error(error.code, format!("{} <- {sent:.120}", error.message));
             }
             Err(_) => {
                 self.writes.push(Write { sql, acknowledged: None });

@@ -7,6 +7,7 @@ use futures_util::future::try_join_all;
 
 use super::case::Case;
 use super::client::Ledger;
+use super::leniency::{Leniency, Used};
 use super::run::{Run, abort, false_advice, plan, run};
 use super::servers::{DATABASE, Servers, Trouble, load};
 use super::snapshot::Snapshot;
@@ -32,10 +33,10 @@ pub enum Outcome {
     Failed,
     /// It ran, and kept rows that the plain server is known to lose.
     ServerBug,
-    /// It stopped to ask about values that a client has written back, and left the same after the answer. Or, after a fault
-    /// under `migrate`, about a statement whose outcome is unknown. Or `migrate` asks before it removes a source that clients
-    /// have written, and that source holds their writes.
+    /// It stopped at a question that had a cause. After the answer it ran, and left the same.
     Asked,
+    /// It stopped at a question that had a cause, and that the operator cannot answer. No write is lost.
+    Unanswered,
     /// Clients wrote past a fence after an injected fault. `abort` has ended the run, and the source holds their writes.
     Aborted,
     /// Wrong, and the exit code does not say so.
@@ -48,6 +49,13 @@ pub enum Outcome {
     Stranded,
     /// No comparison could be made: a fault of the case, or of the referee.
     Broken,
+}
+
+impl Outcome {
+    /// Whether the migration has completed, and has left the same.
+    pub fn has_run(self) -> bool {
+        matches!(self, Self::Run | Self::Asked)
+    }
 }
 
 pub struct Verdict {
@@ -64,6 +72,7 @@ pub struct Verdict {
     pub rejected: bool,
     /// Further lines of the totals in which it counts.
     pub headings: Vec<String>,
+    pub leniencies: Used,
     /// The cluster cannot be trusted with another case.
     pub spoilt: bool,
 }
@@ -79,6 +88,7 @@ impl Verdict {
             output: String::new(),
             rejected: false,
             headings: Vec::new(),
+            leniencies: Used::new(),
             spoilt: false,
         }
     }
@@ -169,11 +179,13 @@ async fn play(servers: &Servers, case: &Case, forget: bool) -> Result<Verdict, T
 
     let lost = servers.lost().await;
     let methods = run.methods(&servers.cluster).await;
+    let mut leniencies = Used::from_iter(case.words("args").contains(&"no-rollback").then_some(Leniency::NoTrial));
+    let errors = run.ledger.wrong_errors(case, &mut leniencies);
     let mut verdict = if lost.is_empty() {
         let after = snapshots().await;
         match after {
             Ok(_) if !on_replica.is_empty() => Ok(Verdict::new(Outcome::Different, on_replica.join("; "))),
-            Ok(after) => compare(servers, case, &run, &before, &after).await,
+            Ok(after) => compare(servers, case, &run, errors, &before, &after).await,
             Err(trouble) => Err(trouble),
         }
         // The run may be open, and nothing is known of the nodes.
@@ -193,6 +205,7 @@ async fn play(servers: &Servers, case: &Case, forget: bool) -> Result<Verdict, T
     }
     Ok(Verdict {
         methods,
+        leniencies,
         code: Some(run.code),
         sent: run.ledger.sent,
         rejected: !run.ledger.errors.is_empty(),
@@ -218,6 +231,7 @@ async fn compare(
     servers: &Servers,
     case: &Case,
     run: &Run,
+    mut errors: Vec<(u16, &str)>,
     before: &[Snapshot],
     after: &[Snapshot],
 ) -> Result<Verdict, Trouble> {
@@ -242,10 +256,9 @@ async fn compare(
         load(&servers.cluster.nodes()[0], &case.tables).await?;
         plan(&servers.cluster, case).await
     };
-    let mut errors: Vec<_> = run.ledger.errors.iter().filter(|(code, _)| !case.client_may_get(**code)).collect();
     if !errors.is_empty() {
         let plan = planned().await?;
-        errors.retain(|(code, _)| !plan.foretells(**code));
+        errors.retain(|(code, _)| !plan.foretells(*code));
     }
     if !errors.is_empty() {
         return Ok(different(errors.iter().map(|(code, text)| format!("client got {code}: {text}")).collect()));

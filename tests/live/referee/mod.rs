@@ -7,6 +7,7 @@
 mod case;
 mod client;
 mod judge;
+mod leniency;
 mod pairs;
 mod planted;
 mod recipe;
@@ -43,22 +44,44 @@ const MUST_RUN_RESPELLED: usize = 70;
 const MUST_RUN_ROW_CHANGES: usize = 95;
 /// The same for pairs, of which many are drawn to be refused, or to meet a limit of `migrate`.
 const MUST_RUN_PAIRS: usize = 40;
+/// The same where all go through `apply`.
+const MUST_RUN_PAIRS_BY_APPLY: usize = 60;
+/// Each change is tried on so many seeds of the pairs through each door.
+const FIXED_PAIRS: u64 = 30;
+/// So many tests take turns with the seeds of a door, and run side by side.
+const TESTS_OF_A_DOOR: u64 = 2;
+/// A draw of so many pairs has every method.
+const PAIRS_WITH_EVERY_METHOD: u64 = 200;
 
 pub fn tests() -> Vec<Test> {
     let mut tests = vec![
         test!(Search, first_seeds_leave_the_same_rows),
         test!(Long, surroundings_stay_as_they_are),
         test!(Long, drawn_row_changes_leave_the_same_rows),
-        test!(Long, drawn_pairs_leave_the_same_rows),
+        test!(Offline, planted_faults_are_not_excused),
         test!(Offline, a_block_of_seeds_has_every_pair),
         test!(Full, client::a_read_that_ddl_aborts_gets_an_answer),
         test!(Full, planted::differences_are_found),
         test!(Script, as_many_as_the_script_asks).within(Duration::MAX),
     ];
+    tests.extend(fixed_pairs("apply", 0, pairs::case_through_apply, MUST_RUN_PAIRS_BY_APPLY));
+    tests.extend(fixed_pairs("migrate", FIXED_PAIRS, pairs::case_through_migrate, MUST_RUN_PAIRS));
     let named = std::env::var("SCHEMA_REFEREE_CASES").unwrap_or_default();
     tests.extend(named.lines().map(|file| of_file(file.into(), true)));
     tests.extend(files(Path::new(FIXTURES), "sql").into_iter().map(|file| of_file(file, false)));
     tests
+}
+
+/// The tests of the fixed seeds for one door, which follow each other from `first` on.
+fn fixed_pairs(door: &str, first: u64, generator: trial::Generator, must_run: usize) -> Vec<Test> {
+    let test = |turn| {
+        let (seeds, step) = (first + turn..first + FIXED_PAIRS, TESTS_OF_A_DOOR);
+        Test::new(Tier::Full, &format!("referee::pairs::through_{door}_{turn}"), move || async move {
+            let trial = trial::Trial { seeds, step, generator: Some(generator), ..generated(first, FIXED_PAIRS) };
+            conclude(&trial.run().await, must_run)
+        })
+    };
+    (0..TESTS_OF_A_DOOR).map(test).collect()
 }
 
 fn of_file(file: PathBuf, loud: bool) -> Test {
@@ -70,17 +93,20 @@ fn of_file(file: PathBuf, loud: bool) -> Test {
         let case = case?;
         let expected = match case.get("expect") {
             Some("run") => Outcome::Run,
+            Some("question") => Outcome::Unanswered,
             Some("refusal") => Outcome::Refused,
             Some("failure" | "foreseen failure") => Outcome::Failed,
             other => return Err(format!("{other:?} cannot be expected")),
         };
         let verdict = Judge::default().judge(&case).await;
-        let line = format!("{} {:?} {}", trial::word(verdict.outcome), verdict.methods, verdict.text);
+        let word = trial::word(verdict.outcome);
+        let line = format!("{word} {:?} {:?} {}", verdict.methods, verdict.leniencies, verdict.text);
         if loud {
             eprintln!("{}{name}: {line}", verdict.output);
         }
-        // How a followed case ends can depend on a race, so any end that is no fault will do.
-        let is_sound = case.get("follow").is_some() && (Outcome::Asked..Outcome::Different).contains(&verdict.outcome);
+        // A race can decide whether a followed case asks before it completes.
+        let is_sound = expected == Outcome::Run && verdict.outcome.has_run()
+            || verdict.outcome < Outcome::Different && case.words("may end").contains(&word);
         if (verdict.outcome != expected && !is_sound)
             || !case.all("refusal says").all(|words| verdict.text.contains(words))
         {
@@ -106,6 +132,7 @@ fn of_file(file: PathBuf, loud: bool) -> Test {
 fn generated(first: u64, count: u64) -> trial::Trial {
     trial::Trial {
         seeds: first..first + count,
+        step: 1,
         clusters: 1,
         limit: Duration::MAX,
         shrinking: 20,
@@ -134,12 +161,13 @@ async fn drawn_row_changes_leave_the_same_rows() -> Result<(), String> {
     conclude(&totals, MUST_RUN_ROW_CHANGES)
 }
 
-async fn drawn_pairs_leave_the_same_rows() -> Result<(), String> {
-    let totals = trial::Trial { generator: Some(pairs::case), clusters: 2, ..generated(0, 28) }.run().await;
-    for method in ["replay", "fence", "parts", "rsu"] {
-        assert!(totals.has_used(method), "nothing has run by {method}\n{}", totals.table());
-    }
-    conclude(&totals, MUST_RUN_PAIRS)
+async fn planted_faults_are_not_excused() -> Result<(), String> {
+    tokio::task::block_in_place(|| {
+        pairs::planted::no_leniency_excuses_its_faults();
+        pairs::planted::only_a_completed_migration_has_run();
+        pairs::planted::the_operator_gives_only_the_asked_answer();
+    });
+    Ok(())
 }
 
 async fn a_block_of_seeds_has_every_pair() -> Result<(), String> {
@@ -156,7 +184,7 @@ async fn long_trial(count: u64) -> Result<(), String> {
         (Some(_), _) => (Some(surroundings::case), MUST_RUN_AS_COPY),
         (_, Some(_)) => (Some(respelled::case), MUST_RUN_RESPELLED),
         _ if number("ROW_CHANGES").is_some() => (Some(row_changes::case), MUST_RUN_ROW_CHANGES),
-        _ if number("PAIRS").is_some() => (Some(pairs_through_the_asked_door()?), MUST_RUN_PAIRS),
+        _ if number("PAIRS").is_some() => pairs_through_the_asked_door()?,
         _ => (None, MUST_RUN),
     };
     let trial = trial::Trial {
@@ -179,14 +207,21 @@ async fn long_trial(count: u64) -> Result<(), String> {
         }
         return Ok(());
     }
-    conclude(&trial.run().await, must_run)
+    let totals = trial.run().await;
+    conclude(&totals, must_run)?;
+    if number("PAIRS").is_some() && count >= PAIRS_WITH_EVERY_METHOD {
+        for method in ["replay", "fence", "parts", "rsu"] {
+            assert!(totals.has_used(method), "nothing has run by {method}");
+        }
+    }
+    Ok(())
 }
 
-fn pairs_through_the_asked_door() -> Result<trial::Generator, String> {
+fn pairs_through_the_asked_door() -> Result<(Option<trial::Generator>, usize), String> {
     match std::env::var("SCHEMA_REFEREE_DOOR").ok().as_deref() {
-        None => Ok(pairs::case),
-        Some("apply") => Ok(pairs::case_through_apply),
-        Some("migrate") => Ok(pairs::case_through_migrate),
+        None => Ok((Some(pairs::case), MUST_RUN_PAIRS)),
+        Some("apply") => Ok((Some(pairs::case_through_apply), MUST_RUN_PAIRS_BY_APPLY)),
+        Some("migrate") => Ok((Some(pairs::case_through_migrate), MUST_RUN_PAIRS)),
         Some(other) => Err(format!("SCHEMA_REFEREE_DOOR is apply or migrate, not `{other}`.")),
     }
 }

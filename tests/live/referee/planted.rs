@@ -38,6 +38,14 @@ pub async fn differences_are_found() -> Result<(), Trouble> {
         assert!(one.unexplained(&[&other]).is_empty() && !one.unlike(&other).is_empty(), "{sql}");
     }
 
+    // The plain client keeps no record of files. Nodes must hold the same one.
+    let recorded = async |run: u8| after(&format!("CREATE TABLE galera_schema_history SELECT {run} AS run")).await;
+    let (one, other) = (recorded(1).await?, recorded(2).await?);
+    assert_eq!(one.unexplained(&[&untouched]), [""; 0]);
+    for node in [&other, &untouched] {
+        assert_eq!(node.unlike(&one), ["rows of galera_schema_history: the records differ"]);
+    }
+
     // A client adds rows 4 and 5 around `UPDATE t SET part = 2`. Each may come before it or after it; none may be lost.
     let added = |rows: &str| format!("UPDATE t SET part = 2; INSERT INTO t (id, part) VALUES {rows}");
     let (early, late) = (after(&added("(4, 2), (5, 2)")).await?, after(&added("(4, 1), (5, 1)")).await?);

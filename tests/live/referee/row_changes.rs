@@ -83,13 +83,23 @@ fn drawn(text: &str, dice: &mut Dice) -> String {
     drawn(&format!("{}{}{}", &text[..at], dice.one_of(texts), &text[at + name.len() + 2..]), dice)
 }
 
+/// No trial covers a REPLACE, an upsert, or a statement whose trigger sends one.
+fn has_no_trial(tables: &str, migration: &str) -> bool {
+    let sends = |starts: &[&str]| starts.iter().any(|start| migration.contains(start));
+    sends(&["REPLACE ", "ON DUPLICATE KEY"])
+        || tables.contains("AFTER UPDATE") && sends(&["UPDATE post"])
+        || tables.contains("AFTER DELETE") && sends(&["DELETE p", "DELETE FROM post"])
+}
+
 pub fn case(seed: u64) -> Case {
     let dice = &mut Dice(seed);
     let (tables, migration) = (drawn(TABLES, dice), drawn("<mode><change>;\n", dice));
     // A trigger would count the client's writes only to the rows that the migration has not deleted yet.
     let has_client = dice.percent(50) && !tables.contains("AFTER UPDATE");
-    // No trial covers a REPLACE or an upsert, so their chunks need this answer.
-    let settings = [("expect", "run"), ("policy", "max_stall = \"1ms\""), ("args", "--accept no-rollback")];
+    let mut settings = vec![("expect", "run"), ("policy", "max_stall = \"1ms\"")];
+    if has_no_trial(&tables, &migration) {
+        settings.push(("args", "--accept no-rollback"));
+    }
     Case {
         about: vec![format!("Seed {seed}, {}", migration.trim().replace('\n', " "))],
         settings: settings.into_iter().map(|(key, value)| (key.into(), value.into())).collect(),

@@ -12,6 +12,8 @@ use super::servers::{Trouble, session};
 
 /// What `keep_dropped` hides from the application begins with this.
 const KEPT: &str = "galera_schema_kept_";
+/// The record of a folder's files. The plain client keeps none, so only nodes are compared in it.
+const HISTORY: &str = "galera_schema_history";
 
 /// Tables, views, triggers and routines by name.
 #[derive(Debug, Default, PartialEq)]
@@ -35,11 +37,20 @@ pub struct Difference {
     pub key: String,
     /// `None` where the number of rows differs.
     pub column: Option<String>,
+    /// By how much a number, or the number of rows, lies above that of every twin. Negative where it lies below.
+    pub excess: Option<i64>,
+    /// The whole row; empty if it is missing.
+    pub values: String,
     ours: String,
     right: String,
 }
 
 impl Difference {
+    /// Whether its key begins with these values.
+    pub fn begins_with(&self, key: &str) -> bool {
+        self.key.strip_prefix(key).is_some_and(|rest| rest.is_empty() || rest.starts_with(','))
+    }
+
     /// Whether one of these names, each a `table` or a `table.column`, covers it.
     pub fn is_in(&self, names: &[&str]) -> bool {
         let column = self.column.as_ref().map(|column| format!("{}.{column}", self.table));
@@ -99,8 +110,7 @@ impl Snapshot {
         // One wait for the apply queue is enough: nobody writes while this is taken.
         conn.query_drop("SELECT 1; SET wsrep_sync_wait = 0").await?;
         conn.query_drop(format!("USE {}", quote_name(database))).await?;
-        let mut tables: Vec<(String, String)> = conn.query("SHOW FULL TABLES").await?;
-        tables.retain(|(name, _)| name != "galera_schema_history");
+        let tables: Vec<(String, String)> = conn.query("SHOW FULL TABLES").await?;
         let mut objects = BTreeMap::new();
         for (name, kind) in tables.into_iter().filter(|(name, _)| !name.starts_with(KEPT)) {
             let object = table(&mut conn, &name, &kind, ignored).await?;
@@ -119,12 +129,33 @@ impl Snapshot {
         Ok(Self(objects))
     }
 
+    /// Tables without a server: the name, the columns, whether the first is the key, and the rows as in `1,a 2,b`.
+    pub fn of_rows(tables: &[(&str, &str, bool, &str)]) -> Self {
+        let hex = |value: &str| Vec::from_iter(value.bytes().map(|byte| format!("{byte:02X}"))).concat();
+        let row = |row: &str| (Vec::from_iter(row.split(',').map(hex)).join(","), String::new());
+        let table = |&(name, columns, has_key, rows): &(&str, &str, bool, &str)| {
+            let (columns, key) = (columns.split(',').map(String::from).collect(), Vec::from_iter(has_key.then_some(0)));
+            let rows = rows.split_whitespace().map(row).collect();
+            (name.to_owned(), Object { definition: Vec::new(), columns, key, rows })
+        };
+        Self(tables.iter().map(table).collect())
+    }
+
+    /// For a comparison with a database that has got its files in another way.
+    pub fn without_history(mut self) -> Self {
+        self.0.remove(HISTORY);
+        self
+    }
+
     /// How this differs from another node, or from the same node earlier. Nothing is exempt.
     pub fn unlike(&self, other: &Self) -> Vec<String> {
         if self == other {
             return Vec::new();
         }
         let mut found = self.unexplained(&[other]);
+        if self.0.get(HISTORY) != other.0.get(HISTORY) {
+            found.push(format!("rows of {HISTORY}: the records differ"));
+        }
         if found.is_empty() {
             let differ = self.0.iter().filter(|(name, object)| other.0.get(*name) != Some(object));
             found.extend(differ.map(|(name, _)| format!("rows of {name}, in the clock or in ignored columns")));
@@ -146,7 +177,7 @@ impl Snapshot {
     pub fn unexplained(&self, twins: &[&Self]) -> Vec<String> {
         let first = twins[0];
         let mut found = Vec::new();
-        for name in self.0.keys().chain(first.0.keys()).collect::<BTreeSet<_>>() {
+        for name in self.0.keys().chain(first.0.keys()).filter(|name| *name != HISTORY).collect::<BTreeSet<_>>() {
             let (Some(ours), Some(theirs)) = (self.0.get(name), first.0.get(name)) else {
                 let how = if self.0.contains_key(name) { "is left over" } else { "is missing" };
                 found.push(format!("definition of {name}: it {how}"));
@@ -215,23 +246,37 @@ impl Object {
             if offered.contains(&rows) {
                 continue;
             }
-            let difference =
-                |column, ours, right| Difference { table: table.into(), key: key.clone(), column, ours, right };
+            let difference = |column, excess, ours, right| {
+                let values = rows.first().copied().unwrap_or_default().to_owned();
+                Difference { table: table.into(), key: key.clone(), column, excess, values, ours, right }
+            };
             let counts = || offered.iter().map(|rows| rows.len());
             if !(counts().min().unwrap()..=counts().max().unwrap()).contains(&rows.len()) {
-                wrong.push(difference(None, rows.len().to_string(), offered[0].len().to_string()));
+                let beyond = excess(rows.len().try_into().ok(), counts().map(|count| count.try_into().ok()));
+                wrong.push(difference(None, beyond, rows.len().to_string(), offered[0].len().to_string()));
                 continue;
             }
             let offered = offered.concat();
             for (at, value) in rows.iter().flat_map(|row| row.split(',').enumerate()) {
                 if offered.iter().all(|row| row.split(',').nth(at) != Some(value)) {
                     let right = readable(offered[0].split(',').nth(at).unwrap());
-                    wrong.push(difference(Some(self.columns[at].clone()), readable(value), right));
+                    let beyond = excess(number(value), offered.iter().map(|row| number(row.split(',').nth(at)?)));
+                    wrong.push(difference(Some(self.columns[at].clone()), beyond, readable(value), right));
                 }
             }
         }
         wrong
     }
+}
+
+/// How far `ours` lies outside of the range of `theirs`. `None` unless all are numbers.
+fn excess(ours: Option<i64>, theirs: impl Iterator<Item = Option<i64>>) -> Option<i64> {
+    let (ours, theirs) = (ours?, theirs.collect::<Option<Vec<_>>>()?);
+    ours.checked_sub(ours.clamp(*theirs.iter().min()?, *theirs.iter().max()?))
+}
+
+fn number(value: &str) -> Option<i64> {
+    readable(value).trim_matches('\'').parse().ok()
 }
 
 async fn table(conn: &mut Conn, name: &str, kind: &str, ignored: &[&str]) -> Result<Object, Trouble> {

@@ -9,12 +9,13 @@ use std::time::{Duration, Instant};
 
 use super::case::Case;
 use super::judge::{Judge, Outcome, Verdict};
+use super::leniency::Leniency;
 use super::recipe::{Method, Recipe};
 use super::shapes::Shape;
 use super::shrink::shrink;
 use crate::support::{UsedClusters, incidents, lock};
 
-const OUTCOMES: [(Outcome, &str); 13] = [
+const OUTCOMES: [(Outcome, &str); 14] = [
     (Outcome::Skipped, "skipped"),
     (Outcome::Run, "run"),
     (Outcome::Refused, "refused"),
@@ -22,6 +23,7 @@ const OUTCOMES: [(Outcome, &str); 13] = [
     (Outcome::Failed, "failed-alike"),
     (Outcome::ServerBug, "server-bug"),
     (Outcome::Asked, "asked"),
+    (Outcome::Unanswered, "unanswered"),
     (Outcome::Aborted, "aborted"),
     (Outcome::Different, "DIFFERENT"),
     (Outcome::Stopped, "STOPPED"),
@@ -38,7 +40,10 @@ pub fn word(outcome: Outcome) -> &'static str {
 pub type Generator = fn(u64) -> Case;
 
 pub struct Trial {
+    /// A seed whose case the plain server rejects is replaced by the next one after these.
     pub seeds: Range<u64>,
+    /// The distance between its seeds. Several trials can take turns in one range.
+    pub step: u64,
     pub clusters: u64,
     /// No migration is begun after this time.
     pub limit: Duration,
@@ -63,7 +68,15 @@ pub struct Totals {
 impl Trial {
     pub async fn run(&self) -> Totals {
         let (seeds, totals, begun) = (Mutex::new(self.seeds.clone()), Mutex::new(Totals::default()), Instant::now());
-        let next = || lock(&seeds).next().filter(|_| begun.elapsed() < self.limit);
+        let next = || {
+            let mut seeds = lock(&seeds);
+            let seed = seeds.start;
+            if seeds.is_empty() || begun.elapsed() >= self.limit {
+                return None;
+            }
+            seeds.start += self.step;
+            Some(seed)
+        };
         let runtime = tokio::runtime::Handle::current();
         // A thread for each cluster: comparing rows and taking a cluster down must not hold up the clients of others.
         tokio::task::block_in_place(|| {
@@ -74,7 +87,7 @@ impl Trial {
                         let mut judge = Judge::default();
                         while let Some(seed) = next() {
                             if runtime.block_on(self.one(&mut judge, seed, &totals)) == Outcome::Skipped {
-                                lock(&seeds).end += 1;
+                                lock(&seeds).end += self.step;
                             }
                         }
                         drop((judge, clusters));
@@ -113,9 +126,13 @@ impl Trial {
         headings.push("all".to_owned());
         headings.extend(verdict.headings.iter().cloned());
         headings.extend(verdict.methods.iter().map(|method| format!("used {method}")));
+        headings.extend(verdict.leniencies.iter().map(|leniency| heading_of(*leniency)));
         headings.extend((verdict.sent > 0).then(|| "with clients".into()));
         headings.extend(verdict.rejected.then(|| "with client errors".into()));
         let mut line = format!("{} {seconds:.1}s {}", word(outcome), case.about[0]);
+        for leniency in &verdict.leniencies {
+            write!(line, " [{}]", leniency.name()).unwrap();
+        }
         if outcome != Outcome::Run {
             write!(line, " -- {}", verdict.text).unwrap();
         }
@@ -130,7 +147,7 @@ impl Trial {
         let mut totals = lock(totals);
         totals.faults.extend(fault.then_some(line));
         for heading in headings {
-            *totals.counts.entry(heading).or_default().entry(outcome).or_default() += 1;
+            totals.count(heading, outcome);
         }
         outcome
     }
@@ -145,11 +162,19 @@ impl Trial {
     }
 }
 
+fn heading_of(leniency: Leniency) -> String {
+    format!("leniency {}", leniency.name())
+}
+
 impl Totals {
-    /// Of a hundred migrations, how many ran and left the same.
+    pub fn count(&mut self, heading: String, outcome: Outcome) {
+        *self.counts.entry(heading).or_default().entry(outcome).or_default() += 1;
+    }
+
+    /// Of a hundred migrations, how many completed and left the same.
     pub fn percent_run(&self) -> usize {
         let Some(all) = self.counts.get("all") else { return 0 };
-        let ran: usize = [Outcome::Run, Outcome::Asked].iter().filter_map(|outcome| all.get(outcome)).sum();
+        let ran: usize = all.iter().filter(|(outcome, _)| outcome.has_run()).map(|(_, count)| count).sum();
         100 * ran / all.values().sum::<usize>()
     }
 
@@ -166,6 +191,8 @@ impl Totals {
             write!(text, "\n{heading:30}{:14}", counts.values().sum::<usize>()).unwrap();
             text.extend(columns.iter().map(|(outcome, _)| format!("{:14}", counts.get(outcome).unwrap_or(&0))));
         }
-        format!("{text}\n{} % ran\n", self.percent_run())
+        let unused = Leniency::ALL.iter().filter(|leniency| !self.counts.contains_key(&heading_of(**leniency)));
+        let unused = Vec::from_iter(unused.map(|leniency| leniency.name())).join(", ");
+        format!("{text}\nleniencies that no case has needed: {unused}\n{} % ran\n", self.percent_run())
     }
 }

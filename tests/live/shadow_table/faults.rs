@@ -11,7 +11,7 @@ use crate::support::{Test, schema, shared};
 
 pub fn tests() -> Vec<Test> {
     vec![
-        test!(Long, a_kill_at_every_step_is_resumed),
+        test!(Full, a_kill_at_every_step_is_resumed),
         test!(Search, an_error_at_every_step_has_a_way_out),
         test!(Full, a_damaged_shadow_table_is_not_swapped_in),
         test!(Long, what_somebody_adds_meanwhile_is_not_lost),

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error, Opts, OptsBuilder, Row, Value};
 
-use crate::folders::value;
+use crate::folders::{assert_says, value};
 use crate::shadow_table::loaded;
 use crate::sites::Outcome;
 use crate::support::{all_caught_up, measured, rows_or, schema, shared};
@@ -105,7 +105,10 @@ pub async fn a_ledger_shows_each_write() -> Outcome {
     let start = |number| tokio::spawn(client(login.clone().into(), number, rows, Arc::clone(&is_over)));
     let clients = Vec::from_iter((0..CLIENTS).map(start));
     tokio::task::block_in_place(|| {
-        let mut ran = schema(&sandbox, &["apply", "--yes", "--database", "sc_job", "-e", MIGRATION]);
+        let apply = ["apply", "--yes", "--database", "sc_job", "-e", MIGRATION];
+        // A replay would fire the table's UPDATE trigger twice, so the fill needs a long fence.
+        assert_says(&schema(&sandbox, &apply).expect_code(3), &["--accept writes-rejected"]);
+        let mut ran = schema(&sandbox, &[&apply[..], &["--accept", "writes-rejected"]].concat());
         // A client may save a value that it has read just before the replay changed it.
         if ran.stdout.contains("Clients have written the new columns of these rows themselves") {
             eprintln!("{}", ran.stdout);

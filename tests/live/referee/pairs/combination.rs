@@ -10,6 +10,7 @@ use super::migrations::{Kind, Shape};
 use super::settings::{Policy, Session};
 use super::traits::{Column, Trait, USUAL_COLUMNS, USUAL_KEY};
 use crate::referee::case::Case;
+use crate::referee::leniency::Leniency;
 
 const CASCADE: &str = "ON DELETE CASCADE ON UPDATE CASCADE";
 
@@ -48,23 +49,15 @@ impl Combination {
                 let is_unwatched_fill = self.shape.kind == Kind::Fill && !self.shape.sql.contains("NOT NULL");
                 self.shape.kind != Kind::InPlace && !is_unwatched_fill && !assigns_source
             }
-            Manner::WritesBothAlike => {
-                // The fill's own condition leaves out a row that such a client has filled, so its triggers run once less in a direct run too.
-                let skips_trigger =
-                    self.shape.sql.contains("WHERE cents IS NULL") && !self.all(|it| it.triggers_write).is_empty();
-                !self.shape.alike.is_empty() && !assigns_source && !skips_trigger
-            }
+            Manner::WritesBothAlike => !self.shape.alike.is_empty() && !assigns_source,
             Manner::CopiesRows => self.shape.fills == "detail",
-            Manner::ChangesKeys if self.shape.kind == Kind::Fill => true,
-            // Beside these shapes a write counts row by row, and a row with another key counts as a new one.
-            Manner::SwapsValues | Manner::ChangesKeys if self.shape.is_row_by_row => false,
+            // Beside these shapes a write counts row by row, so a swap may be torn.
+            Manner::SwapsValues if self.shape.is_row_by_row => false,
             Manner::SwapsValues => self.shape.write.starts_with("src") && !assigns_source,
             Manner::ClearsValues => self.shape.may_be_cleared && self.all(|it| it.triggers_write).is_empty(),
             _ => true,
         };
-        // Such a trigger would make each write one to the source, and a fill that keeps its source does not follow those.
-        let writes_kept_source = self.shape.kind == Kind::Fill && assigns_source && !self.client.statements.is_empty();
-        !clash && suits_client && !writes_kept_source
+        !clash && suits_client
     }
 
     /// A client's row in a new table fails the tool's INSERT under `migrate` as it does in a direct run, so that client stays away.
@@ -85,6 +78,7 @@ impl Combination {
             ("ignore", self.all(|it| it.ignore).join(" ")),
             ("stamps", self.all(|it| it.stamp).join(" ")),
             ("fills", self.shape.fills.into()),
+            ("may ask", if self.has_no_trial() { "no-rollback" } else { "" }.into()),
             ("triggers write", self.all(|it| it.triggers_write).join(" ")),
         ]);
         if !self.client.statements.is_empty() {
@@ -253,12 +247,37 @@ impl Combination {
         self.client.statements.iter().map(|(sql, row)| statement(sql, row.number(self.rounds()))).collect()
     }
 
+    /// Whether `docs/reference/backfill-details.md` gives a reason why its chunks cannot be tried.
+    fn has_no_trial(&self) -> bool {
+        let is_obstructed = if self.shape.sql.starts_with("DELETE") {
+            self.all(|it| it.child).contains(&"t")
+        } else {
+            self.all(|it| it.then).iter().any(|sql| sql.contains("SET @"))
+        };
+        self.shape.overwrites && is_obstructed
+    }
+
+    /// The leniency for rows that the client of this combination can make necessary.
+    fn allowed(&self) -> Option<Leniency> {
+        let (sql, manner) = (self.shape.sql, self.client.manner);
+        if manner == Manner::ChangesKeys && sql.starts_with("DELETE") {
+            Some(Leniency::MovedRow)
+        } else if manner == Manner::WritesBothAlike && sql.contains("WHERE cents IS NULL") {
+            Some(Leniency::FilledByClient)
+        } else if self.shape.kind == Kind::Fill && self.traits.iter().any(|it| it.assigns_source) {
+            Some(Leniency::SourceStays)
+        } else {
+            None
+        }
+    }
+
     /// The right answer if the run asks about the values in new columns. Empty where it has no cause to ask.
     fn answer_on_values(&self) -> &'static str {
         // No trigger has seen what came before a tool's DROP, so a row that was replaced looks like one that was cleared.
         // And a replay on such a row would fire the table's triggers a second time.
         let has_triggers = self.all(|it| it.then).iter().any(|sql| sql.contains("CREATE TRIGGER"));
-        let looks_cleared = (self.is_migrate() || has_triggers) && self.client.name == "replaces";
+        let replaces_filled_rows = self.client.name == "replaces" && !self.shape.fills.is_empty();
+        let looks_cleared = (self.is_migrate() || has_triggers) && replaces_filled_rows;
         match self.client.manner {
             Manner::ClearsValues => "keep-client-values",
             Manner::SavesWholeRows => "recompute-values",
@@ -267,8 +286,10 @@ impl Combination {
         }
     }
 
-    fn client_settings(&self) -> [(&'static str, String); 8] {
+    fn client_settings(&self) -> [(&'static str, String); 10] {
         let manner = self.client.manner;
+        let writes_new_columns =
+            [Manner::WritesBothAlike, Manner::SavesWholeRows, Manner::ClearsValues].contains(&manner);
         // Four clients name a new column or table, which is not there from the start, or not yet on every node.
         let errors = match manner {
             Manner::WritesBothAlike | Manner::ClearsValues => [self.shape.errors, "1054"].join(" "),
@@ -281,6 +302,8 @@ impl Combination {
             ("client session", self.session.client.into()),
             ("client saves", if manner == Manner::SavesWholeRows { "whole rows" } else { "" }.into()),
             ("may ask", self.answer_on_values().into()),
+            ("client breaks", if writes_new_columns { "new-column-unused" } else { "" }.into()),
+            ("allows", self.allowed().map_or_default(Leniency::name).into()),
             ("client rounds", self.rounds().to_string()),
             ("client reconnects after", "300".into()),
             ("client twin", "between".into()),

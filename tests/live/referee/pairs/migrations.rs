@@ -23,6 +23,8 @@ pub struct Shape {
     pub draws_defaults: bool,
     /// It runs in chunks beside clients without a watch.
     pub is_row_by_row: bool,
+    /// A row change of it overwrites or deletes values under a name that clients know.
+    pub overwrites: bool,
     /// It fills `cents`, which may be NULL at any time.
     pub may_be_cleared: bool,
 }
@@ -51,9 +53,10 @@ const DEFINITION: Shape = Shape {
     stale_errors: "",
     draws_defaults: false,
     is_row_by_row: false,
+    overwrites: false,
     may_be_cleared: false,
 };
-const IN_PLACE: Shape = Shape { kind: Kind::InPlace, ..DEFINITION };
+const IN_PLACE: Shape = Shape { kind: Kind::InPlace, overwrites: true, ..DEFINITION };
 const MOVE: Shape = Shape { kind: Kind::Move, errors: "1054", ..DEFINITION };
 const TO_CENTS: Shape = Shape { fills: "t.cents", alike: "cents = src * 100", ..MOVE };
 
@@ -181,6 +184,7 @@ pub const SHAPES: &[Shape] = &[
         sql: "<release>ALTER TABLE t RENAME COLUMN src TO old_src; ALTER TABLE t ADD src BIGINT NOT NULL DEFAULT 0; \
               UPDATE t SET src = old_src; ALTER TABLE t DROP old_src",
         fills: "t.src",
+        overwrites: true,
         errors: "1054 1364",
         ..MOVE
     },
@@ -256,6 +260,7 @@ pub const SHAPES: &[Shape] = &[
         kind: Kind::Fill,
         is_row_by_row: true,
         fills: "t.cents t.code",
+        overwrites: true,
         alike: "cents = src * 100",
         write: "name = CONCAT(name, '.')",
         ..DEFINITION

@@ -2,14 +2,18 @@
 //!
 //! Each axis is a table of data, in `migrations`, `traits`, `clients` and `settings`; the cause of a new fault gets a row there.
 //! `draw` picks the values of a seed, and `combination` makes their case. `operator` runs it and follows each `Next:`, in a
-//! fifth of the cases after a `fault`. `verdict` compares the end with the plain server, and excuses no difference.
+//! fifth of the cases after a `fault`. `verdict` compares the end with the plain server. `ending` judges each stop, and
+//! `excuses` each difference in rows: both need a named leniency for what they let pass.
 
 mod clients;
 mod combination;
 mod draw;
+mod ending;
+mod excuses;
 mod fault;
 mod migrations;
 mod operator;
+pub mod planted;
 mod settings;
 mod traits;
 mod verdict;

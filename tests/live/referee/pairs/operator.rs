@@ -1,10 +1,12 @@
 //! Runs a migration as a person would, while the client writes: after a stop, does what the program says next.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
 use galera_schema::sandbox::Sandbox;
+use jiff::Timestamp;
 use nix::sys::signal::kill;
 use nix::unistd::Pid;
 use tokio::io::{AsyncBufReadExt, BufReader};
@@ -26,11 +28,21 @@ const STANDSTILL: Duration = Duration::from_millis(250);
 const KILLED: i32 = -1;
 /// The exit code of `migrate` when SIGTERM has ended its command.
 const TERMINATED: i32 = 143;
-const RECOMPUTE: &str = "--accept recompute-values";
+const RECOMPUTE: &str = "recompute-values";
+/// Questions whose answers must leave the rows exact.
 const CHUNK_QUESTIONS: [&str; 2] = ["writes-rejected", "no-rollback"];
 
 fn with_answer(command: &[String], answer: &str) -> Vec<String> {
     [&command[..1], &["--accept".to_owned(), answer.to_owned()], &command[1..]].concat()
+}
+
+/// The values of each `--accept` among these words, as `CODE` or `CODE@ID`.
+fn answers_in(words: &[String]) -> impl Iterator<Item = &str> {
+    words.array_windows().filter(|[option, _]| option == "--accept").flat_map(|[_, list]| list.split(','))
+}
+
+fn code_of(answer: &str) -> &str {
+    answer.split_once('@').map_or(answer, |(code, _)| code)
 }
 
 /// One start of the program.
@@ -39,39 +51,47 @@ pub struct Attempt {
     pub ran: Ran,
     /// The case's fault has ended it.
     pub was_hit: bool,
+    pub ended: Timestamp,
 }
 
 pub struct Story {
     /// At least one.
     pub attempts: Vec<Attempt>,
     pub ledger: Ledger,
+    /// The operator has given up, although the program has named a next step.
+    pub is_endless: bool,
 }
 
 pub async fn operate(cluster: &Sandbox, case: &Case) -> Result<Story, Trouble> {
-    let (folder, first) = (workplace(cluster, case)?, arguments(case, "human"));
+    let (folder, mut command) = (workplace(cluster, case)?, arguments(case, "human"));
     let habits = client::habits(&cluster.nodes()[0], case).await?;
     let (order, orders) = watch::channel(Order::Wait);
     let client = client::spawn(cluster, case, habits.clone(), orders)?;
 
     let (mut attempts, mut fault) = (Vec::new(), case.get("fault").map(str::parse).transpose()?);
-    let mut next = Some(first.clone());
-    let answer = case.get("may ask").filter(|code| code.ends_with("-values")).unwrap_or("recompute-values");
+    let mut next = Some(command.clone());
     let may_go_on = |attempts: &[Attempt]| {
         let others = attempts.iter().filter(|it| it.answer_on_rows().is_none());
         others.count() < MOST_COMMANDS && attempts.len() < 2 * MOST_COMMANDS
     };
-    while let Some(words) = next.filter(|_| may_go_on(&attempts)) {
+    while let Some(words) = next.clone()
+        && may_go_on(&attempts)
+    {
         if attempts.len() == 1 && !case.client.is_empty() {
             tokio::time::sleep(STANDSTILL).await;
         }
         let attempt = start(cluster, folder.path(), words, fault.take(), &order).await?;
-        next = attempt.next_words(&first, answer).await?;
+        // A person keeps the answers that the migration has needed so far.
+        if attempt.is(&command[0]) {
+            command.clone_from(&attempt.words);
+        }
+        next = attempt.next_words(&command, case).await?;
         attempts.push(attempt);
     }
     order.send_replace(Order::Stop);
     let ledger = client.await?;
     habits.uninstall(&cluster.nodes()[0]).await?;
-    Ok(Story { attempts, ledger })
+    Ok(Story { attempts, ledger, is_endless: next.is_some() })
 }
 
 /// Runs the program to its end. The client begins with the first line of progress.
@@ -113,7 +133,7 @@ async fn start(
     // A signal that comes while the run stops for another reason must not excuse that stop.
     let is_signal = [KILLED, TERMINATED].contains(&code) || stdout.contains("SIGTERM") || stderr.contains("SIGTERM");
     let was_hit = was_sent && code != 0 && is_signal;
-    Ok(Attempt { words, ran: Ran { code, stdout, stderr }, was_hit })
+    Ok(Attempt { words, ran: Ran { code, stdout, stderr }, was_hit, ended: Timestamp::now() })
 }
 
 /// The text of a line such as `0.05 s  n1  out of rotation`.
@@ -139,25 +159,48 @@ impl Attempt {
         [&self.ran.stderr, &self.ran.stdout].into_iter().any(|text| unfolded(text).contains(words))
     }
 
-    /// It has stopped to ask whether the values that clients have written stay.
-    pub fn asks(&self) -> bool {
-        self.ran.code != 0 && self.says(&format!("schema resume {RECOMPUTE}"))
+    /// The answers with which it was started.
+    pub fn answers(&self) -> impl Iterator<Item = &str> {
+        answers_in(&self.words)
     }
 
-    /// The same under `migrate`, where the answer is given to the tool's next start.
-    pub fn asks_tool(&self) -> bool {
-        self.ran.code != 0 && self.says(&format!("{RECOMPUTE}@"))
+    /// What it says to give for this code, with the ids if it prints any. `Next:` is left out, because that repeats earlier answers.
+    pub fn offered(&self, code: &str) -> Option<String> {
+        if self.ran.code == 0 || self.was_hit {
+            return None;
+        }
+        let lines = self.ran.stderr.lines().chain(self.ran.stdout.lines());
+        let text = lines.map(|line| line.split_once("Next: ").map_or(line, |(text, _)| text));
+        let words = text.flat_map(str::split_whitespace).map(|word| word.trim_matches(|it| "`().,:;".contains(it)));
+        let words = Vec::from_iter(words.map(String::from));
+        let offered = BTreeSet::from_iter(answers_in(&words).filter(|answer| code_of(answer) == code));
+        // The error of a tool may be cut short in the middle of an id.
+        let whole = Vec::from_iter(offered.iter().copied().filter(|it| it.len() == code.len() + "@0123abcd".len()));
+        if whole.is_empty() { offered.contains(code).then(|| code.to_owned()) } else { Some(whole.join(",")) }
+    }
+
+    pub fn asks(&self, code: &str) -> bool {
+        self.offered(code).is_some()
+    }
+
+    /// `migrate` has stopped its tool at a question with this code.
+    pub fn names(&self, code: &str) -> bool {
+        self.is("migrate") && self.ran.code != 0 && (self.asks(code) || self.says(&format!("[{code}")))
+    }
+
+    /// It has stopped to ask whether the values that clients have written stay.
+    pub fn asks_about_values(&self) -> bool {
+        self.asks(RECOMPUTE)
+    }
+
+    /// The answer on those values goes to `resume`, and not to a tool's next start.
+    pub fn advises_resume(&self) -> bool {
+        self.says(&format!("schema resume --accept {RECOMPUTE}"))
     }
 
     /// The answer, if a second start has asked whether the rows still have a change. Nobody here takes one back.
-    pub fn answer_on_rows(&self) -> Option<&str> {
-        let (_, rest) = self.ran.stderr.rsplit_once("If the rows still have it")?;
-        rest.split('`').find_map(|piece| piece.strip_prefix("--accept ")).filter(|_| self.ran.code != 0)
-    }
-
-    /// It has asked something whose answer must leave the rows exact.
-    pub fn asks_before_chunks(&self) -> bool {
-        self.ran.code != 0 && !self.was_hit && CHUNK_QUESTIONS.iter().any(|code| self.says(&format!("--accept {code}")))
+    pub fn answer_on_rows(&self) -> Option<String> {
+        if self.says("If the rows still have it") { self.offered("pass-over") } else { None }
     }
 
     /// `resume` has closed a run of `migrate` that needs this answer.
@@ -167,8 +210,7 @@ impl Attempt {
 
     /// `migrate` has stopped the tool before a statement that would lose what clients have written.
     pub fn has_found_writes(&self) -> bool {
-        let codes = ["[copied-meanwhile]", "[foreign-key-gap]", "[unique-key-gap]"];
-        self.ran.code != 0 && codes.iter().any(|code| self.says(code))
+        ["copied-meanwhile", "foreign-key-gap", "unique-key-gap"].iter().any(|code| self.names(code))
     }
 
     /// It has asked because clients use a table, whether or not one of their writes has come in between.
@@ -182,35 +224,42 @@ impl Attempt {
         self.ran.stderr.lines().find(|line| line.starts_with("ERROR "))
     }
 
-    /// What a person types next. `first` is the command that runs the migration, and `answer` the one on the values of clients.
-    async fn next_words(&self, first: &[String], answer: &str) -> Result<Option<Vec<String>>, Trouble> {
-        let words = |line: &str| Some(line.split(' ').map(String::from).collect());
-        let under_migrate = first[0] == "migrate";
+    /// What a person types next. `command` is the one that runs the migration.
+    async fn next_words(&self, command: &[String], case: &Case) -> Result<Option<Vec<String>>, Trouble> {
+        let resume = || vec!["resume".to_owned(), "--yes".to_owned()];
+        let under_migrate = command[0] == "migrate";
+        let on_chunks = Vec::from_iter(CHUNK_QUESTIONS.iter().filter_map(|code| self.offered(code)));
         Ok(match self.ran.code {
             // `resume` finishes one statement, and the tool must send the others.
-            0 if under_migrate && self.is("resume") => Some(first.to_vec()),
+            0 if under_migrate && self.is("resume") => Some(command.to_vec()),
             0 => None,
-            _ if let Some(answer) = self.answer_on_rows() => Some(with_answer(&self.words, answer)),
-            _ if self.leaves_question_to_tool() => Some(first.to_vec()),
-            _ if self.asks() => words(&format!("resume --yes --accept {answer}")),
-            _ if self.asks_tool() => Some(with_answer(first, answer)),
-            _ if self.asks_before_chunks() => Some(with_answer(first, &CHUNK_QUESTIONS.join(","))),
+            _ if let Some(answer) = self.answer_on_rows() => Some(with_answer(command, &answer)),
+            _ if self.leaves_question_to_tool() => Some(command.to_vec()),
+            _ if let Some(answer) = self.offered(case.answer_on_values().unwrap_or(RECOMPUTE)) => {
+                Some(if self.advises_resume() {
+                    with_answer(&resume(), &answer)
+                } else {
+                    with_answer(command, &answer)
+                })
+            }
+            _ if !on_chunks.is_empty() => Some(with_answer(command, &on_chunks.join(","))),
             // A killed program says nothing. Under `migrate`, `resume` must work as well as a second start.
-            code if self.was_hit && (code == KILLED || under_migrate) => words("resume --yes"),
-            5 if self.was_hit => Some(first.to_vec()),
-            _ if self.says("Next: schema ") => self.advice().await?,
+            code if self.was_hit && (code == KILLED || under_migrate) => Some(resume()),
+            5 if self.was_hit => Some(command.to_vec()),
+            _ if self.says("Next: schema ") => self.advice(case).await?,
             _ => None,
         })
     }
 
-    /// The arguments of its `Next:`, unless that command only looks.
-    async fn advice(&self) -> Result<Option<Vec<String>>, Trouble> {
+    /// The arguments of its `Next:`, unless that command only looks, or promises what the client does not keep.
+    async fn advice(&self, case: &Case) -> Result<Option<Vec<String>>, Trouble> {
         let split = format!("printf '%s\\0' {}", self.ran.next_command());
         let output = Command::new("sh").args(["-c", &split]).output().await?;
         let mut words: Vec<String> =
             String::from_utf8(output.stdout)?.split_terminator('\0').skip(1).map(String::from).collect();
         let has = |word: &str| words.iter().any(|it| it == word);
-        if has("--dry-run") || !["resume", "abort", "apply", "migrate"].into_iter().any(has) {
+        let is_untrue = answers_in(&words).any(|answer| case.words("client breaks").contains(&code_of(answer)));
+        if is_untrue || has("--dry-run") || !["resume", "abort", "apply", "migrate"].into_iter().any(has) {
             return Ok(None);
         }
         if !has("--yes") {
@@ -240,6 +289,17 @@ impl Story {
 
     pub fn says(&self, words: &str) -> bool {
         self.attempts.iter().any(|attempt| attempt.says(words))
+    }
+
+    /// Whether the client had changed a row, or may have, when this command ended.
+    pub fn has_writes_until(&self, attempt: &Attempt) -> bool {
+        self.ledger.writes.iter().any(|write| write.acknowledged.is_none_or(|at| at <= attempt.ended))
+    }
+
+    /// The codes that the operator has added to the first command.
+    pub fn answered_codes(&self) -> BTreeSet<&str> {
+        let is_added = |answer: &&str| self.attempts[0].answers().all(|given| given != *answer);
+        self.attempts.iter().flat_map(Attempt::answers).filter(is_added).map(code_of).collect()
     }
 
     pub fn run_ids(&self) -> impl Iterator<Item = &str> {
