@@ -5,5 +5,10 @@
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> std::process::ExitCode {
-    galera_schema::cli::main()
+    // The first thread's stack is only as large as `ulimit -s` says.
+    let work = std::thread::Builder::new().stack_size(galera_schema::dml::STACK_BYTES).spawn(galera_schema::cli::main);
+    match work {
+        Ok(work) => work.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)),
+        Err(_) => galera_schema::cli::main(),
+    }
 }

@@ -70,6 +70,53 @@ fn a_few_bytes_of_sql_take_no_gigabytes() {
 }
 
 #[test]
+fn deep_sql_overflows_no_stack() {
+    const LONG: usize = 20_000;
+    let chain = |term: &str, operator: &str| vec![term; LONG].join(operator);
+    let nested =
+        |open: &str, core: &str, close: &str, depth| [&open.repeat(depth), core, &close.repeat(depth)].concat();
+    let ors = chain("n = 1", " OR ");
+    let mut all = vec![
+        format!("DELETE FROM t WHERE {ors}"),
+        format!("DELETE FROM t WHERE {ors} OR OR"),
+        format!("UPDATE t SET n = ({}) DIV 2 MOD 3", chain("n", " || ")),
+        format!("UPDATE t SET n = {}", chain("n", " - ")),
+        format!("INSERT INTO t (n) ({})", chain("SELECT 1", " UNION ")),
+        format!("DELETE t FROM t JOIN {}", chain("t", " JOIN ")),
+        format!("CREATE VIEW v AS SELECT n FROM t WHERE {ors}; ALTER TABLE t DROP n"),
+    ];
+    // The first depth is read, and the second is not.
+    for depth in [90, LONG] {
+        all.extend([
+            format!("DELETE FROM t WHERE {}", nested("(", "n = 1", ")", depth)),
+            format!("UPDATE t SET n = {}", nested("CASE WHEN n THEN ", "1", " END", depth)),
+            format!("UPDATE t SET n = {}", nested("(SELECT ", "1", ")", depth)),
+        ]);
+    }
+    let dir = tempfile::tempdir().unwrap();
+    write(dir.path().join("tables.sql"), "CREATE TABLE t (id INT PRIMARY KEY, n INT);").unwrap();
+    let plan = ["plan", "--server-version", "10.11", "--database", "app", "--schema", "tables.sql", "deep.sql"];
+    for sql in all {
+        write(dir.path().join("deep.sql"), format!("ALTER TABLE t ADD m INT; {sql};")).unwrap();
+        for arguments in [&plan[..], &["lint", "deep.sql"]] {
+            let status = schema(dir.path(), arguments).status;
+            assert!(matches!(status.code(), Some(0 | 1)), "{}: {status}: {sql:.60}", arguments[0]);
+        }
+    }
+}
+
+#[test]
+fn a_long_chain_is_read_in_its_order() {
+    let dialect = galera_schema::sql::Dialect::new("10.11.19".parse().unwrap());
+    for length in 1..70 {
+        let condition = Vec::from_iter((0..length).map(|at| format!("a{at} AND b{at}"))).join(" OR ");
+        let read = galera_schema::dml::bracketed(&condition, dialect).unwrap();
+        assert_eq!(read.replace(['(', ')'], ""), condition);
+        assert!((0..length).all(|at| read.contains(&format!("((a{at}) AND (b{at}))"))), "{read}");
+    }
+}
+
+#[test]
 fn names_and_comments_steer_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let name = "a\n::error::forged.sql";

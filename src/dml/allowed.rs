@@ -323,17 +323,7 @@ impl<'t> Walk<'t> {
                 expr,
                 op: UnaryOperator::Not | UnaryOperator::Minus | UnaryOperator::Plus | UnaryOperator::BitwiseNot,
             } => self.expr(expr)?,
-            Expr::BinaryOp { op, .. } if is_pure(op) => {
-                // A loop, because a generated condition may have thousands of terms.
-                let mut rest = expr;
-                while let Expr::BinaryOp { left, op, right } = rest
-                    && is_pure(op)
-                {
-                    self.expr(right)?;
-                    rest = left;
-                }
-                self.expr(rest)?;
-            }
+            Expr::BinaryOp { left, op, right } if is_pure(op) => self.all_exprs([&**right, left])?,
             Expr::AnyOp { left, right, compare_op: _, is_some: _ } | Expr::AllOp { left, right, compare_op: _ } => {
                 let Expr::Subquery(subquery) = &**right else { return Err(UNKNOWN_CONSTRUCT) };
                 self.expr(left)?;

@@ -15,6 +15,7 @@ mod chunkable;
 mod chunks;
 mod clauses;
 mod clock;
+mod depth;
 mod fails_alike;
 mod grouped_joins;
 mod groupings;
@@ -42,6 +43,7 @@ pub(crate) use clauses::{
     Clauses, condition_place, ident, tables_in, updated_columns, without_limit, written_rows_query,
 };
 pub(crate) use clock::{reads_clock, selects_by_clock, timestamp_setting, with_sysdate_as_now};
+pub use depth::STACK_BYTES;
 pub(crate) use fails_alike::rows_that_may_fail;
 pub use grouped_joins::GroupedJoin;
 pub(crate) use grouped_joins::grouped_joins;

@@ -2,22 +2,15 @@
 
 use sqlparser::ast::{Assignment, AssignmentTarget, Expr, ObjectName, Statement, TableFactor, TableWithJoins};
 use sqlparser::dialect::MySqlDialect;
-use sqlparser::parser::Parser;
+
+use super::depth::shallow_tree;
 
 /// A table as a statement names it: its database, where one is written, and its name.
 pub type Name = (Option<String>, String);
 
-/// How deeply expressions and queries may nest.
-pub(super) const MAX_NESTING_DEPTH: usize = 200;
-
 /// The statements of a text, for their names only: operators may be bound wrongly. `None` where the parser does not know all of it.
 pub(crate) fn parse(sql: &str) -> Option<Vec<Statement>> {
-    Parser::new(&MySqlDialect {})
-        .with_recursion_limit(MAX_NESTING_DEPTH)
-        .try_with_sql(sql)
-        .ok()?
-        .parse_statements()
-        .ok()
+    shallow_tree(&MySqlDialect {}, sql, |parser| parser.parse_statements())
 }
 
 /// Splits a parsed name into its optional qualifier and its last part.

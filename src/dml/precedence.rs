@@ -5,7 +5,7 @@
 
 use std::any::TypeId;
 
-use sqlparser::ast::{BinaryOperator, CastKind, DataType, Expr, UnaryOperator};
+use sqlparser::ast::{CastKind, DataType, Expr, Ident, ObjectName, UnaryOperator};
 use sqlparser::dialect::{self, MySqlDialect, Precedence};
 use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
@@ -49,25 +49,20 @@ fn keyword(parser: &Parser<'_>, ahead: usize) -> Keyword {
 }
 
 impl MariaDb {
-    /// The operator that comes next, if it has nothing but its two operands.
-    fn binary(&self, parser: &Parser<'_>) -> Option<(BinaryOperator, Binding)> {
-        use BinaryOperator as Op;
+    /// How tightly the next operator binds, if it has nothing but its two operands.
+    fn binary(&self, parser: &Parser<'_>) -> Option<Binding> {
         Some(match &parser.peek_token_ref().token {
-            Token::StringConcat if !self.0.pipes_as_concat => (Op::Or, Binding::Or),
-            Token::StringConcat if self.0.oracle => (Op::StringConcat, Binding::Sum),
-            Token::StringConcat => (Op::StringConcat, Binding::Concatenation),
-            Token::Overlap => (Op::And, Binding::And),
-            Token::Pipe => (Op::BitwiseOr, Binding::BitOr),
-            Token::Ampersand => (Op::BitwiseAnd, Binding::BitAnd),
-            Token::ShiftLeft => (Op::PGBitwiseShiftLeft, Binding::Shift),
-            Token::ShiftRight => (Op::PGBitwiseShiftRight, Binding::Shift),
-            Token::Caret => (Op::BitwiseXor, Binding::BitXor),
-            _ => match keyword(parser, 0) {
-                Keyword::XOR => (Op::Xor, Binding::Xor),
-                Keyword::MOD => (Op::Modulo, Binding::Product),
-                Keyword::DIV => (Op::MyIntegerDivide, Binding::Product),
-                _ => return None,
-            },
+            Token::StringConcat if self.0.oracle => Binding::Sum,
+            Token::StringConcat => Binding::Concatenation,
+            Token::Overlap => Binding::And,
+            Token::Pipe => Binding::BitOr,
+            Token::Ampersand => Binding::BitAnd,
+            Token::ShiftLeft | Token::ShiftRight => Binding::Shift,
+            Token::Caret => Binding::BitXor,
+            // DIV, as `depth.rs` hands it over.
+            Token::CustomBinaryOperator(_) => Binding::Product,
+            _ if keyword(parser, 0) == Keyword::XOR => Binding::Xor,
+            _ => return None,
         })
     }
 }
@@ -127,19 +122,16 @@ impl dialect::Dialect for MariaDb {
             (BETWEEN, _) => Binding::Between,
             (IN, _) => Binding::Like,
             (NOT, BETWEEN | IN | LIKE | REGEXP | RLIKE) => Binding::NegatedTest,
-            _ => self.binary(parser)?.1,
+            _ => self.binary(parser)?,
         };
         Some(Ok(binding as u8))
     }
 
-    fn parse_infix(&self, parser: &mut Parser<'_>, left: &Expr, binding: u8) -> Option<Result<Expr, ParserError>> {
-        let (op, _) = self.binary(parser)?;
-        parser.advance_token();
-        let joined = |right| Expr::BinaryOp { left: Box::new(left.clone()), op, right: Box::new(right) };
-        Some(parser.parse_subexpr(binding).map(joined))
-    }
-
     fn parse_prefix(&self, parser: &mut Parser<'_>) -> Option<Result<Expr, ParserError>> {
+        // `respelled` writes `%` for each MOD, and this one is the function.
+        if parser.consume_token(&Token::Mod) {
+            return Some(parser.parse_function(ObjectName::from(vec![Ident::new("MOD")])));
+        }
         let (op, binding) = match (&parser.peek_token_ref().token, keyword(parser, 0)) {
             (Token::Minus, _) => (Some(UnaryOperator::Minus), Binding::Sign),
             (Token::Plus, _) => (Some(UnaryOperator::Plus), Binding::Sign),

@@ -1,6 +1,7 @@
 //! How many rows of its tables a row change touches, as far as its text shows.
 
 use super::clauses::{Clauses, ident};
+use super::depth::MAX_NESTING;
 use crate::ddl::ast::{Ident, ObjectName};
 use crate::sql::{Token, TokenKind, closing_paren_index, find_word, up_to, word_separated};
 
@@ -28,7 +29,7 @@ impl Clauses<'_> {
         let joins = word_separated(self.tables, self.text, &["ON"]).skip(1).map(|on| up_to(on, self.text, JOINS));
         let names = self.table_names();
         let holds = &|name: &Ident, value: Option<&str>| names.iter().any(|table| holds(table, name, value));
-        let context = ConditionScope { several: names.len() > 1, holds };
+        let context = ConditionScope { several: names.len() > 1, holds, nesting: 0 };
         let reach = joins.chain([self.condition()]).map(|part| self.reach_of_condition(part, &context)).min();
         Some((reach.unwrap_or(Reach::All), names))
     }
@@ -49,8 +50,12 @@ impl Clauses<'_> {
         if part.is_empty() {
             return Reach::All;
         }
+        if context.nesting > MAX_NESTING {
+            return Reach::Some;
+        }
         if part.first().is_some_and(|token| token.is_punct(b'(')) && closing_paren_index(part) + 1 == part.len() {
-            return self.reach_of_condition(&part[1..part.len() - 1], context);
+            let inside = ConditionScope { nesting: context.nesting + 1, ..*context };
+            return self.reach_of_condition(&part[1..part.len() - 1], &inside);
         }
         let is = |word: &str| part.iter().any(|token| token.is_word(text, word));
         let sign = |byte: u8| part.iter().position(|token| token.is_punct(byte));
@@ -102,6 +107,8 @@ struct ConditionScope<'a> {
     several: bool,
     /// Whether a column holds the given value in every row.
     holds: &'a dyn Fn(&Ident, Option<&str>) -> bool,
+    /// How many parentheses stand around the condition.
+    nesting: usize,
 }
 
 fn is_value_or_equal(token: &Token) -> bool {

@@ -30,6 +30,11 @@ pub(super) fn respelled(sql: &str, dialect: Dialect) -> String {
             TokenKind::Punct(b'.') if is_delete && is_outside && words.punct_at(at + 1, b'*') => (String::new(), 2),
             // `SET a := 1`
             TokenKind::Punct(b':') if before.is_some_and(Token::is_name) => (String::new(), 1),
+            TokenKind::Punct(b'|')
+                if !dialect.pipes_as_concat && words.punct_at(at + 1, b'|') && are_one_operator(token, all[at + 1]) =>
+            {
+                ("OR".to_owned(), 2)
+            }
             TokenKind::Word if is_sequence("NEXT") => ("NEXTVAL()".to_owned(), sequence_length(&words, at)),
             TokenKind::Word if is_sequence("PREVIOUS") => ("LASTVAL()".to_owned(), sequence_length(&words, at)),
             TokenKind::Word if token.is_word(sql, "SOUNDS") && words.is_any_at(at + 1, &["LIKE"]) => {
@@ -59,6 +64,7 @@ fn spelling(token: Token, before: Option<Token>, sql: &str, dialect: Dialect) ->
         TokenKind::String => format!("'{}'", token.unquoted(sql, dialect).replace('\'', "''")),
         TokenKind::Quoted => quote_name(&token.unquoted(sql, dialect)),
         TokenKind::Word if could_be_misread => quote_name(written),
+        TokenKind::Word if token.is_word(sql, "MOD") => "%".to_owned(),
         TokenKind::Variable => "?".to_owned(),
         _ => written.to_owned(),
     }

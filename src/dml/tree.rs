@@ -6,9 +6,9 @@ use sqlparser::ast::{
     Assignment, BinaryOperator, Expr, FromTable, JoinConstraint, JoinOperator, OrderByExpr, OrderByKind, Query, Select,
     SetExpr, Statement, TableFactor, TableObject, TableWithJoins, visit_expressions_mut,
 };
-use sqlparser::parser::Parser;
 
-use super::parser::{MAX_NESTING_DEPTH, Name, name, targets};
+use super::depth::shallow_tree;
+use super::parser::{Name, name, targets};
 use super::precedence::MariaDb;
 use super::respelled::respelled;
 use crate::sql::Dialect;
@@ -155,8 +155,8 @@ pub(super) struct Tree {
 impl Tree {
     /// `None` where sqlparser does not know all of the statement.
     pub(super) fn read(sql: &str, dialect: Dialect) -> Option<Self> {
-        let grammar = MariaDb(dialect);
-        let [mut statement] = parser(&grammar, sql)?.parse_statements().ok()?.try_into().ok()?;
+        let statements = shallow_tree(&MariaDb(dialect), &respelled(sql, dialect), |parser| parser.parse_statements())?;
+        let [mut statement] = statements.try_into().ok()?;
         // `INSERT INTO t (SELECT ..)`
         if let Statement::Insert(insert) = &mut statement
             && let Some(source) = &mut insert.source
@@ -251,13 +251,9 @@ fn listed_tables(from: &FromTable) -> &[TableWithJoins] {
     list
 }
 
-fn parser<'d>(grammar: &'d MariaDb, sql: &str) -> Option<Parser<'d>> {
-    Parser::new(grammar).with_recursion_limit(MAX_NESTING_DEPTH).try_with_sql(&respelled(sql, grammar.0)).ok()
-}
-
 /// An expression as it is read here, with parentheses around each part. A server must give both the same value.
 pub fn bracketed(expression: &str, dialect: Dialect) -> Option<String> {
-    let mut read = parser(&MariaDb(dialect), expression)?.parse_expr().ok()?;
+    let mut read = shallow_tree(&MariaDb(dialect), &respelled(expression, dialect), |parser| parser.parse_expr())?;
     let _ = visit_expressions_mut(&mut read, |part| {
         *part = Expr::Nested(Box::new(part.clone()));
         ControlFlow::<()>::Continue(())

@@ -21,6 +21,7 @@ pub fn tests() -> Vec<Test> {
         test!(Long, a_wrong_estimate_does_not_pass_the_limit),
         test!(Full, clients_of_another_table_leave_a_statement_atomic),
         test!(Full, a_withheld_text_is_read_from_its_file),
+        test!(Full, long_and_deep_statements_run),
     ]
 }
 
@@ -52,6 +53,29 @@ fn expression(dice: &mut Dice, depth: usize) -> String {
         2 => format!("{} {}", expression(dice, depth - 1), dice.one_of(&["IS NULL", "IS NOT TRUE", "IN (1, b)"])),
         _ => format!("{} {} {}", expression(dice, depth - 1), dice.one_of(BETWEEN_TWO), expression(dice, depth - 1)),
     }
+}
+
+async fn long_and_deep_statements_run() -> Result<(), Error> {
+    let sandbox = shared().await;
+    loaded(&sandbox, DATABASE, "CREATE TABLE t (id INT PRIMARY KEY); INSERT INTO t SELECT seq FROM seq_1_to_9").await;
+    let (config, file) = (sandbox.schema_toml(), sandbox.dir().join("deep.sql"));
+    let (config, file) = (config.as_path(), file.to_str().unwrap());
+    let long = |id: u32| format!("DELETE FROM t WHERE {}id = {id};\n", "id = 0 OR ".repeat(20_000));
+    let deep = |id: u32| format!("DELETE FROM t WHERE {}id = {id}{};\n", "(".repeat(1000), " OR id = 0)".repeat(1000));
+    let (begins, ends) = ("BEGIN ".repeat(2000), " END;".repeat(2000));
+    let block = format!("DELIMITER $$\nBEGIN NOT ATOMIC {begins}DELETE FROM t WHERE id = 3;{ends} END$$\n");
+    std::fs::write(file, long(1) + &deep(2) + &block).unwrap();
+    schema_with(config, &["apply", "--yes", "-D", DATABASE, file]).expect_code(0);
+
+    std::fs::write(file, long(4) + &deep(5)).unwrap();
+    let (login, source) = (format!("--defaults-file={}", sandbox.app_cnf().display()), format!("source {file}"));
+    let client = ["/usr/bin/mariadb", &login, "-h{host}", "-P{port}", DATABASE, "-e", &source];
+    schema_with(config, &[&["migrate", "--yes", "--"], &client[..]].concat()).expect_code(0);
+    assert_eq!(value(&sandbox, &format!("SELECT GROUP_CONCAT(id) FROM {DATABASE}.t")).await?, "6,7,8,9");
+
+    let found = schema_with(config, &["uses", &format!("{DATABASE}.t.id"), "--queries", file]).expect_code(0);
+    assert_says(&found, &["DELETE FROM t WHERE id = ? OR"]);
+    Ok(())
 }
 
 async fn conditions_are_read_as_the_server_reads_them() -> Result<(), Error> {

@@ -4,6 +4,9 @@ use super::blocks::CHARACTERISTICS;
 use super::statement::{Parameter, ProcedureHead};
 use crate::sql::{Cursor, Dialect, Span, Token, tokens};
 
+/// How deeply blocks, IFs and loops may nest. Their steps are read, followed and dropped by recursion.
+const MAX_NESTING: usize = 100;
+
 /// One step. Texts are places in the program.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ProgramStep {
@@ -41,14 +44,14 @@ pub struct Program {
 /// Reads CREATE PROCEDURE, BEGIN NOT ATOMIC, or a block without it.
 ///
 /// # Errors
-/// The first part that this reader does not follow: loops with cursors, CASE, handlers that do something, and text that
-/// is no program.
+/// The first part that this reader does not follow: loops with cursors, CASE, handlers that do something, blocks that
+/// nest too deeply, and text that is no program.
 pub fn program(text: &str, dialect: Dialect) -> Result<Program, Span> {
     let tokens = tokens(text, dialect);
     let mut reader = Cursor::new(text, dialect, &tokens);
     let parameters = if reader.is("CREATE") { reader.procedure_head()? } else { Vec::new() };
     let mut body = Block::default();
-    reader.step(&mut body)?;
+    reader.step(&mut body, 0)?;
     // One block is the whole body, and its label ends it.
     if let [ProgramStep::Block(_)] = body.steps.as_slice()
         && let Some(ProgramStep::Block(only)) = body.steps.pop()
@@ -110,18 +113,18 @@ impl Cursor<'_> {
     }
 
     /// Reads steps up to END, ELSE or ELSEIF.
-    fn steps(&mut self) -> Result<Block, Span> {
+    fn steps(&mut self, nesting: usize) -> Result<Block, Span> {
         let mut block = Block::default();
         while !self.is_any(&["END", "ELSE", "ELSEIF"]) {
             if self.at_end() {
                 return Err(self.here());
             }
-            self.step(&mut block)?;
+            self.step(&mut block, nesting + 1)?;
         }
         Ok(block)
     }
 
-    fn step(&mut self, block: &mut Block) -> Result<(), Span> {
+    fn step(&mut self, block: &mut Block, nesting: usize) -> Result<(), Span> {
         /// What is not followed.
         const UNSUPPORTED_KEYWORDS: &[&str] =
             &["CASE", "CLOSE", "FETCH", "FOR", "GET", "ITERATE", "LOOP", "OPEN", "REPEAT", "RESIGNAL", "RETURN"];
@@ -130,27 +133,27 @@ impl Cursor<'_> {
             label = self.label();
             self.reset(begins + 2);
         }
-        if self.is_any(UNSUPPORTED_KEYWORDS) {
+        if self.is_any(UNSUPPORTED_KEYWORDS) || nesting > MAX_NESTING {
             return Err(self.here());
         }
         if self.eat("BEGIN") {
             let _ = self.eat("NOT") && self.eat("ATOMIC");
-            let inner = self.steps()?;
+            let inner = self.steps(nesting)?;
             self.need("END")?;
             block.steps.push(ProgramStep::Block(Block { label, ..inner }));
         } else if self.eat("IF") {
-            let mut branches = vec![self.branch("THEN")?];
+            let mut branches = vec![self.branch("THEN", nesting)?];
             while self.eat("ELSEIF") {
-                branches.push(self.branch("THEN")?);
+                branches.push(self.branch("THEN", nesting)?);
             }
             if self.eat("ELSE") {
-                branches.push((None, self.steps()?.steps));
+                branches.push((None, self.steps(nesting)?.steps));
             }
             self.need("END")?;
             self.need("IF")?;
             block.steps.push(ProgramStep::If(branches));
         } else if self.eat("WHILE") {
-            let (condition, steps) = self.branch("DO")?;
+            let (condition, steps) = self.branch("DO", nesting)?;
             self.need("END")?;
             self.need("WHILE")?;
             let repeated = ProgramStep::While(condition.unwrap_or_default(), steps);
@@ -187,7 +190,7 @@ impl Cursor<'_> {
     }
 
     /// A condition, and what it runs.
-    fn branch(&mut self, word: &str) -> Result<(Option<Span>, Vec<ProgramStep>), Span> {
+    fn branch(&mut self, word: &str, nesting: usize) -> Result<(Option<Span>, Vec<ProgramStep>), Span> {
         let (start, first) = (self.mark(), self.here());
         // CASE within a condition has THEN as well.
         let mut cases = 0;
@@ -201,7 +204,7 @@ impl Cursor<'_> {
         }
         let condition = self.since(start).last().map(|last| first.to(last.span)).ok_or(first)?;
         self.bump();
-        Ok((Some(condition), self.steps()?.steps))
+        Ok((Some(condition), self.steps(nesting)?.steps))
     }
 }
 

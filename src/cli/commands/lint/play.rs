@@ -189,7 +189,9 @@ fn in_parallel<J: Send, R: Send>(jobs: Vec<J>, work: impl Fn(J) -> R + Sync) -> 
         done
     };
     let mut all = std::thread::scope(|scope| {
-        let others: Vec<_> = (1..threads).map(|_| scope.spawn(some)).collect();
+        // The jobs of a thread that cannot start are left to the others.
+        let start = |_| std::thread::Builder::new().stack_size(crate::dml::STACK_BYTES).spawn_scoped(scope, some).ok();
+        let others: Vec<_> = (1..threads).filter_map(start).collect();
         let mut all = some();
         for other in others {
             // A thread that panicked has said so; its files are missing below.
