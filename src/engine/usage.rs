@@ -27,15 +27,14 @@ pub struct Asked {
     pub member: Option<String>,
 }
 
-/// Queries that were seen in the cluster and at its balancers.
+/// Queries that were seen in the cluster and at its balancers. They can show a harm, but never that there is none: a prepared
+/// statement that was closed leaves no trace, a long query is cut, and a rare one may not have run yet.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Digests {
     /// Each query, with the name of the source that saw it.
     pub(super) seen: Vec<(String, Seen)>,
     pub(super) places: Vec<QuerySource>,
     pub(super) blind: Vec<Blind>,
-    /// Each node has recorded every kind of query that it has run.
-    pub(super) is_complete: bool,
 }
 
 /// Finds the objects and recent queries that use a table, column or index. `read` reports the bytes read of each log file.
@@ -238,11 +237,10 @@ pub(super) fn needles(wanted: &[Wanted]) -> Vec<String> {
 pub(super) async fn digests(connector: &Connector, settings: &Settings, names: &[String]) -> Digests {
     let mut all = Digests::default();
     let nodes = connector.observe_all(async |session| read_node_digests(session, names).await).await;
-    all.is_complete = nodes.iter().all(is_complete);
     for (node, seen) in connector.nodes().iter().zip(nodes) {
         let source = format!("performance_schema on {}", node.name);
         match seen {
-            Ok(Some(OfNode { place, cut, seen, .. })) => {
+            Ok(Some(OfNode { place, cut, seen })) => {
                 all.seen.extend(seen.into_iter().map(|seen| (source.clone(), seen)));
                 all.places.push(QuerySource { source: source.clone(), ..place });
                 if cut > 0 {
@@ -280,21 +278,10 @@ fn blind(source: impl Into<String>, why: impl ToString, next: &str) -> Blind {
     Blind { source: source.into(), why: why.to_string(), next: next.to_owned() }
 }
 
-/// Whether each node records every kind of query that it runs.
-pub(crate) async fn shows_all_queries(connector: &Connector) -> bool {
-    connector.observe_all(async |session| read_node_digests(session, &[]).await).await.iter().all(is_complete)
-}
-
-fn is_complete(seen: &Result<Option<OfNode>, ClusterError>) -> bool {
-    matches!(seen, Ok(Some(OfNode { has_overflowed: false, .. })))
-}
-
 struct OfNode {
     place: QuerySource,
     /// How many queries are cut or missing.
     cut: u64,
-    /// The server's table of digests is full, and takes no new query.
-    has_overflowed: bool,
     seen: Vec<Seen>,
 }
 
@@ -306,25 +293,35 @@ async fn read_node_digests(session: &mut Session, names: &[String]) -> Result<Op
     let held = session
         .query(&format!(
             "SELECT CAST(UNIX_TIMESTAMP(MIN(first_seen)) AS SIGNED), COUNT(*), \
-             COALESCE(SUM(digest_text IS NULL OR digest_text LIKE '%...'), 0), COUNT(*) = 0 OR COUNT(digest) < COUNT(*) FROM {TABLE}"
+             COALESCE(SUM(digest_text IS NULL OR digest_text LIKE '%...'), 0) FROM {TABLE}"
         ))
         .await?;
     let Some(row) = held.first() else { return Ok(None) };
-    let (since, queries, cut, has_overflowed) = (row.get(0)?, row.get(1)?, row.get(2)?, row.get(3)?);
-    let any: String =
-        names.iter().map(|name| format!(" OR LOCATE({}, LOWER(digest_text)) > 0", quote_text(name))).collect();
-    let rows = session
-        .query(&format!(
-            "SELECT schema_name, digest_text, count_star, CAST(UNIX_TIMESTAMP(last_seen) AS SIGNED) FROM {TABLE} WHERE FALSE{any}"
-        ))
-        .await?;
-    let seen = rows
-        .iter()
-        .map(|row| Ok(Seen { database: row.get(0)?, text: row.get(1)?, count: row.get(2)?, last: row.get(3)? }));
+    let (since, queries, cut) = (row.get(0)?, row.get(1)?, row.get(2)?);
+    let has_a_name = |text: &str| -> String {
+        let each = names.iter().map(|name| format!(" OR LOCATE({}, LOWER({text})) > 0", quote_text(name)));
+        format!("FALSE{}", each.collect::<String>())
+    };
+    let digested = format!(
+        "SELECT schema_name, digest_text, count_star, CAST(UNIX_TIMESTAMP(last_seen) AS SIGNED) FROM {TABLE} WHERE {}",
+        has_a_name("digest_text")
+    );
+    // The server keeps no digest of a prepared statement (10.11.19), and lists it only until its client closes it.
+    let prepared = format!(
+        "SELECT processlist_db, sql_text, count_execute, NULL FROM performance_schema.prepared_statements_instances \
+         LEFT JOIN performance_schema.threads ON thread_id = owner_thread_id WHERE {}",
+        has_a_name("sql_text")
+    );
+    let digested = session.query(&digested).await?;
+    // An account may have been granted the digests alone.
+    let prepared = session.query(&prepared).await.ok();
+    let rows = digested.iter().chain(prepared.iter().flat_map(|rows| rows.iter()));
+    let seen =
+        rows.map(|row| Ok(Seen { database: row.get(0)?, text: row.get(1)?, count: row.get(2)?, last: row.get(3)? }));
     let mut seen: Vec<Seen> = seen.collect::<Result<_, ClusterError>>()?;
     // The triggers of earlier runs and rehearsals are no queries of clients.
     seen.retain(|query| !query.text.contains(GUARD_PREFIX));
-    Ok(Some(OfNode { place: QuerySource { source: String::new(), queries, since }, cut, has_overflowed, seen }))
+    Ok(Some(OfNode { place: QuerySource { source: String::new(), queries, since }, cut, seen }))
 }
 
 /// Passes each query of a log file (`-` for standard input) to `take`. `read` reports the bytes read so far. A file without any

@@ -33,7 +33,7 @@ pub struct Options {
     pub buffer_pool_mb: u32,
     /// How it differs from the usual one.
     pub shapes: Vec<Shape>,
-    /// The nodes show their clients' queries and named locks. Otherwise `schema.toml` answers what a run would ask about them.
+    /// The nodes show their clients' queries and named locks. `schema.toml` answers what they do not show.
     pub shows_clients: bool,
     /// Lines for the `[mariadbd]` section of every node.
     pub extra_my_cnf: String,
@@ -374,9 +374,9 @@ settle = \"2s\"      # a sandbox's clients are back within a second or two
 min_serving = {serving}
 "
         );
-        if !self.record.shows_clients {
-            text += &format!("accept = {:?}\n", SiteQuestion::ALL.map(SiteQuestion::code));
-        }
+        let answered: &[SiteQuestion] =
+            if self.record.shows_clients { &[SiteQuestion::InsertIds] } else { &SiteQuestion::ALL };
+        text += &format!("accept = {:?}\n", Vec::from_iter(answered.iter().map(|question| question.code())));
         text
     }
 }

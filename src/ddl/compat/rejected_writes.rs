@@ -33,22 +33,18 @@ pub struct Rejection {
     pub text: String,
     /// The code of the condition that the guard keeps, where whoever accepts it promises to send no such statement.
     pub promise: Option<&'static str>,
-    /// The application's recent queries that are such statements; `None` where no query could be seen.
-    pub seen: Option<Vec<String>>,
+    /// The application's recent queries that are such statements.
+    pub seen: Vec<String>,
 }
 
 impl Rejection {
     pub(super) fn new(writes: Writes, text: impl Into<String>) -> Self {
-        Self { parent: None, writes, text: text.into(), promise: None, seen: None }
+        Self { parent: None, writes, text: text.into(), promise: None, seen: Vec::new() }
     }
 
     /// Whether the application has to be expected to send such a statement.
     pub(crate) fn is_expected(&self) -> bool {
-        match (&self.writes, &self.seen) {
-            // Digests show no values, and may be younger than the last such write.
-            (Writes::Any, _) => true,
-            (_, Some(seen)) => !seen.is_empty(),
-            (writes, None) => *writes == Writes::Deleting,
-        }
+        // Digests lack values and prepared statements, so their silence does not rule out a kind that every application sends.
+        matches!(self.writes, Writes::Any | Writes::Deleting) || !self.seen.is_empty()
     }
 }

@@ -37,9 +37,9 @@ pub(super) async fn lost_insert_id(
         list(tables.iter())
     );
     let Some(query) = draws else {
-        let (question, otherwise) = (SiteQuestion::InsertIds, "With performance_schema = ON, the plan looks itself.");
-        let is_open = !recent.is_complete && !question.is_answered(plan);
-        return is_open.then(|| question.ask(plan, "insert-id", saw, otherwise));
+        // The digests lack many writes, so only the site can say that there is no such one.
+        let question = SiteQuestion::InsertIds;
+        return (!question.is_answered(plan)).then(|| question.ask(plan, "insert-id", saw, ""));
     };
     let saw = format!("{saw} Seen lately: `{}`.", query_for_display(&query.text, dialect));
     let advice = "Such a client must ask by SELECT LAST_INSERT_ID(), which stays right.";

@@ -156,9 +156,6 @@ pub(super) async fn annotate(
         return;
     }
     let digests = digests(connector, settings, &Vec::from_iter(names)).await;
-    if digests.places.is_empty() {
-        return;
-    }
     let (known, dialect) = (&seen.before, seen.before.settings.dialect);
     for analysis in analyses {
         let Some(own) = analysis.effect.tables.first() else { continue };
@@ -167,7 +164,7 @@ pub(super) async fn annotate(
             let queries = digests.seen.iter().map(|(_, query)| query);
             let found = queries.filter(|query| is_rejected_write(query, &rejection.writes, &table, known, dialect));
             let found: BTreeSet<String> = found.map(|query| query_for_display(&query.text, dialect)).collect();
-            rejection.seen = Some(found.into_iter().collect());
+            rejection.seen = found.into_iter().collect();
         }
     }
 }

@@ -543,17 +543,14 @@ mod tests {
 
     #[test]
     fn guards_that_reject_what_the_application_sends_need_consent() {
-        let case = |writes, seen: Option<&[&str]>, accepted| {
-            let seen = seen.map(|seen| seen.iter().map(|query| (*query).to_owned()).collect());
+        let case = |writes, seen: &[&str], accepted| {
+            let seen = seen.iter().map(|query| (*query).to_owned()).collect();
             let rejections = vec![Rejection { parent: None, writes, text: String::new(), promise: None, seen }];
             let rsu = compatibility(Verdict::Conditional, &["no-duplicates"]);
             Case { rsu, kept: &["no-duplicates"], rejections, accepted, ..Case::default() }
         };
-        check(case(Writes::Replacing, None, &[]), Method::Rsu, "roll-guarded");
-        check(case(Writes::Deleting, Some(&[]), &[]), Method::Rsu, "roll-guarded");
-        for (writes, seen) in
-            [(Writes::Replacing, Some(&["REPLACE"][..])), (Writes::Deleting, None), (Writes::Any, Some(&[]))]
-        {
+        check(case(Writes::Replacing, &[], &[]), Method::Rsu, "roll-guarded");
+        for (writes, seen) in [(Writes::Replacing, &["REPLACE"][..]), (Writes::Deleting, &[]), (Writes::Any, &[])] {
             assert_eq!(check(case(writes.clone(), seen, &[]), Method::Refuse, WRITES_REJECTED), [WRITES_REJECTED]);
             check(case(writes, seen, &[WRITES_REJECTED]), Method::Rsu, "roll-guarded");
         }

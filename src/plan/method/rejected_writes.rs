@@ -14,7 +14,7 @@
 //! | a unique key | REPLACE of a duplicate; an upsert of over 64 kB, or with `VALUES()` of the primary key | if recent queries hold one |
 //! | a type, NOT NULL, a check, a foreign key | a value that fits only one schema, even with IGNORE or without strict mode | if recent queries hold an IGNORE |
 //! | ON DELETE CASCADE, SET NULL | DELETE IGNORE of a parent; a DELETE that also names the child | if recent queries hold one |
-//! | the same, if the child has triggers or is its own parent | every DELETE of a parent with children | if recent queries delete a parent, or are unknown |
+//! | the same, if the child has triggers or is its own parent | every DELETE of a parent with children | always |
 //! | ON UPDATE CASCADE, SET NULL | an UPDATE of the parent's key | if recent queries hold one |
 //! | latin1 to utf8mb4 and the like | every character beyond ASCII | always |
 //! | MyISAM or Aria to InnoDB | every write | if recent queries hold one |
@@ -96,7 +96,7 @@ pub(crate) fn describe_rejections<'a>(
     let (mut kinds, mut seen) = (Vec::new(), Vec::new());
     for rejection in rejections {
         kinds.push(rejection.text.as_str());
-        seen.extend(rejection.seen.iter().flatten().map(|query| format!("`{query}`")));
+        seen.extend(rejection.seen.iter().map(|query| format!("`{query}`")));
     }
     seen.truncate(MAX_QUOTED_QUERIES);
     let long = duration.map_or_else(String::new, |duration| format!(" (about {duration})"));

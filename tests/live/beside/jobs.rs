@@ -288,11 +288,24 @@ async fn triggers_ask_where_clients_draw_insert_ids() -> Result<(), Error> {
     loaded(&sandbox, "shop", ORDERS).await;
     let copy = ["--method", "shadow-table", "-e", WIDEN];
     let run = |words: &[&str]| in_shop(&sandbox, &[words, &copy].concat());
-    // The digests show that nobody does.
-    let toml = std::fs::read_to_string(sandbox.schema_toml()).unwrap();
-    std::fs::write(sandbox.schema_toml(), toml.replace("\"insert-id-lost\", ", "")).unwrap();
     assert!(!run(&["plan", "-v"]).expect_code(0).stdout.contains("LAST_INSERT_ID"));
-    sandbox.nodes()[1].execute_in("shop", "UPDATE orders SET total = LAST_INSERT_ID(total + 1) WHERE id = 1").await?;
+    // Silent digests are no answer.
+    let (toml, unanswered) =
+        (std::fs::read_to_string(sandbox.schema_toml()).unwrap(), sandbox.dir().join("unanswered.toml"));
+    std::fs::write(&unanswered, toml.replace("\"insert-id-lost\", ", "")).unwrap();
+    let asked = schema_with(&unanswered, &[&["apply", "--yes", "-D", "shop"], &copy[..]].concat()).expect_code(3);
+    assert_says(&asked, &["insert-id-lost"]);
+    // A write that is seen outweighs the lasting answer. A prepared one has no digest.
+    let draw = "UPDATE orders SET total = LAST_INSERT_ID(total + 1) WHERE id = 1";
+    let mut client = sandbox.nodes()[1].connect().await?;
+    client.query_drop("USE shop").await.unwrap();
+    client.exec_drop(draw, ()).await.unwrap();
+    let digest = "SELECT 1 FROM performance_schema.events_statements_summary_by_digest \
+                  WHERE digest_text LIKE 'UPDATE%LAST_INSERT_ID%'";
+    assert_eq!(sandbox.nodes()[1].value(digest).await?, None);
+    assert_says(&run(&["apply", "--yes"]).expect_code(3), &["Seen lately", "--accept insert-id-lost"]);
+    client.disconnect().await.unwrap();
+    sandbox.nodes()[1].execute_in("shop", draw).await?;
     assert_says(&run(&["apply", "--yes"]).expect_code(3), &["Seen lately", "--accept insert-id-lost"]);
     run(&["apply", "--yes", "--accept", "insert-id-lost"]).expect_code(0);
     Ok(())

@@ -7,7 +7,6 @@ use crate::cluster::{Connector, Session};
 use crate::config::Settings;
 use crate::engine::runtime::named_locks;
 use crate::engine::runtime::replicas::find_audience;
-use crate::engine::usage::shows_all_queries;
 use crate::failure::Failure;
 use crate::plan::check::site_answers::{LARGE_COPY_BYTES, SiteQuestion};
 
@@ -15,7 +14,8 @@ use crate::plan::check::site_answers::{LARGE_COPY_BYTES, SiteQuestion};
 pub(super) async fn ask(connector: &Connector, settings: &Settings, may_ask: bool) -> Result<Vec<String>, Failure> {
     let shows_locks = connector.observe_all(named_locks::holders).await.iter().all(|seen| matches!(seen, Ok(Some(_))));
     let shown = [
-        (SiteQuestion::InsertIds, shows_all_queries(connector).await),
+        // No server records all writes of its clients.
+        (SiteQuestion::InsertIds, false),
         (SiteQuestion::NamedLocks, shows_locks),
         (SiteQuestion::Replicas, sees_all_replicas(connector).await),
         (SiteQuestion::DiskSpace, !needs_unseen_disk(connector).await),
