@@ -15,7 +15,7 @@ use crate::support::{Ran, Test, all_caught_up, schema, schema_with, shared};
 
 pub fn tests() -> Vec<Test> {
     vec![
-        test!(Full, after_a_kill_at_every_step),
+        test!(Long, after_a_kill_at_every_step),
         test!(Long, around_the_swap_under_writes),
         test!(Long, a_large_table_and_a_kept_one),
         test!(Full, pasted_into_one_client),
