@@ -111,6 +111,7 @@ mod support;
 #[path = "../terminal.rs"]
 mod terminal;
 mod to_innodb;
+mod transactions;
 mod transcripts;
 mod trigger_cache;
 mod triggers;
@@ -201,6 +202,7 @@ fn areas() -> Vec<Test> {
         size_limits::tests(),
         soak::tests(),
         to_innodb::tests(),
+        transactions::tests(),
         transcripts::tests(),
         trigger_cache::tests(),
         cached_statements::tests(),

@@ -24,6 +24,37 @@ fn row_changes_share_a_transaction_only_if_the_user_began_one() {
 }
 
 #[test]
+fn a_removal_by_age_shares_the_clock_of_the_copy() {
+    const COPY: &str = "INSERT INTO u SELECT * FROM t WHERE a < UNIX_TIMESTAMP()";
+    for (later, clock) in [
+        ("DELETE FROM t WHERE a < UNIX_TIMESTAMP()", Some(1)),
+        ("UPDATE t SET s = NULL WHERE a < UNIX_TIMESTAMP()", Some(1)),
+        ("UPDATE t SET a = UNIX_TIMESTAMP()", None),
+        ("DELETE FROM t WHERE a < 5", None),
+    ] {
+        assert_eq!(last(&format!("{COPY}; DO 0; {later}")).rows().unwrap().clock_of, clock, "{later}");
+    }
+}
+
+#[test]
+fn chunks_that_read_other_rows_keep_the_isolation_level() {
+    for (sql, is_kept) in [
+        ("UPDATE t SET a = b", false),
+        ("UPDATE t SET a = (SELECT o.b FROM t o WHERE o.id = t.b)", true),
+        ("DELETE FROM t WHERE NOT EXISTS (SELECT 1 FROM u WHERE u.a = t.id)", true),
+    ] {
+        assert_eq!(last(sql).rows().unwrap().own_isolation, is_kept, "{sql}");
+    }
+}
+
+#[test]
+fn row_changes_share_a_batch_over_queries_and_within_a_watch() {
+    let lengths = |sql: &str| crate::plan::batch_lengths(&plan(&sql.replace("SEED", "INSERT INTO u (id) VALUES (1)")));
+    assert_eq!(lengths("SEED; SET @id = LAST_INSERT_ID(); SEED"), [2, 0]);
+    assert_eq!(lengths("UPDATE t SET a = b; SEED; SEED; ALTER TABLE t DROP b"), [0, 2, 0, 0]);
+}
+
+#[test]
 fn a_row_change_that_is_never_committed_is_refused() {
     for (before, after, method) in [
         ("SET autocommit = 0", "COMMIT", Method::Rows),
