@@ -126,7 +126,10 @@ async fn application(node: &Node) -> String {
         return dump(node, &["app"]);
     }
     assert_eq!(number(&format!("sum(n = id + (id <= {changed}))")).await, rows);
-    format!("{}{};\n", dump(node, &["app", "--no-data"]), fill(rows, changed))
+    // The rows come before the triggers, as in any dump. A watch would take them for the writes of clients.
+    let definitions = dump(node, &["app", "--no-data"]);
+    let (table, triggers) = definitions.split_at(definitions.find("/*!50003 SET").unwrap_or(definitions.len()));
+    format!("{table}{};\n{triggers}", fill(rows, changed))
 }
 
 fn dump(node: &Node, what: &[&str]) -> String {
