@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader};
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net::{SocketAddr, UnixListener};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
@@ -21,6 +23,7 @@ pub fn tests() -> Vec<Test> {
         test!(Long, a_transaction_and_a_loop_have_their_real_size),
         test!(Full, a_retry_after_a_rollback_is_no_question),
         test!(Full, what_only_the_sample_lacks_refuses_nothing),
+        test!(Quick, a_tool_cannot_reach_a_unix_socket),
     ];
     for (framework, session) in RECORDED {
         let name = format!("migrate::dry_run::the_statements_of_{framework}_run_as_foreseen");
@@ -271,6 +274,28 @@ async fn what_only_the_sample_lacks_refuses_nothing() -> Result<(), Error> {
     let page = deploy.exit(0).expect_code(3).stdout;
     for words in ["Checked in the real run: whether there are", "It changes 20,000 rows.", "[data-loss@", "Next: "] {
         assert!(page.contains(words), "{words}: {page}");
+    }
+    Ok(())
+}
+
+/// The listeners stand in for a proxy on the tool's host.
+async fn a_tool_cannot_reach_a_unix_socket() -> Result<(), Error> {
+    const TOOL: &str = "import socket, sys\nsocket.socketpair()\nfor address in sys.argv[1], '\\0' + sys.argv[1]:\n  \
+                        try: socket.socket(socket.AF_UNIX).connect(address); print('reached')\n  \
+                        except PermissionError: print('closed')";
+    let sandbox = shared().await;
+    database(&sandbox, "dry_sockets").await;
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("proxy.sock");
+    let name = path.to_str().unwrap();
+    let addresses = [SocketAddr::from_pathname(name), SocketAddr::from_abstract_name(name)];
+    let _listeners = addresses.map(|address| UnixListener::bind_addr(&address.unwrap()).unwrap());
+    let mut tool = Command::new("/usr/bin/python3");
+    tool.args(["-c", TOOL, name]);
+    for (options, expected) in [(&["--unconfined"][..], "reached\nreached\n"), (&[], "closed\nclosed\n")] {
+        let options = [&["--dry-run", "--databases", "dry_sockets"], options].concat();
+        let said = ran(through(&sandbox.schema_toml(), &options, &tool));
+        assert_eq!(said.stdout, expected, "{}", said.stderr);
     }
     Ok(())
 }

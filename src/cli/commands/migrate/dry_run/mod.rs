@@ -3,6 +3,7 @@
 mod confine;
 mod json;
 mod page;
+mod socket_filter;
 
 use std::time::Instant;
 
@@ -20,8 +21,7 @@ use crate::report::plan::Detail;
 use crate::report::printable;
 use confine::Confinement;
 
-const CONFINED: &str =
-    "A dry run keeps the command from other servers. If it needs one, give `--allow-port` or `--unconfined`.";
+const CONFINED: &str = "A dry run keeps the command from other servers and from unix sockets. If it needs one, give `--allow-port` or `--unconfined`.";
 
 /// Runs the command against a throwaway server, and prints what the real run would do. Exit 3 where it would be refused.
 pub(super) async fn run(
@@ -40,7 +40,7 @@ pub(super) async fn run(
     dry_run.recall(&args.command_line().ok_or_else(stopped)?, &endpoint).await?;
     let confinement = match args.unconfined {
         true => Confinement::NONE,
-        false => Confinement::to_ports([&args.allow_port[..], &[endpoint.address.port()]].concat(), connector).await?,
+        false => Confinement::to_ports([&args.allow_port[..], &[endpoint.address.port()]].concat(), connector)?,
     };
     let address = endpoint.address;
     let mut child = confinement.start(|| start_command(args, address))?.ok_or_else(stopped)?;
