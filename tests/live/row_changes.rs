@@ -61,13 +61,17 @@ async fn long_and_deep_statements_run() -> Result<(), Error> {
     let (config, file) = (sandbox.schema_toml(), sandbox.dir().join("deep.sql"));
     let (config, file) = (config.as_path(), file.to_str().unwrap());
     let long = |id: u32| format!("DELETE FROM t WHERE {}id = {id};\n", "id = 0 OR ".repeat(20_000));
-    let deep = |id: u32| format!("DELETE FROM t WHERE {}id = {id}{};\n", "(".repeat(1000), " OR id = 0)".repeat(1000));
+    let deep = |id: u32, depth| {
+        format!("DELETE FROM t WHERE {}id = {id}{};\n", "(".repeat(depth), " OR id = 0)".repeat(depth))
+    };
+    std::fs::write(file, deep(2, 1000)).unwrap();
+    assert_says(&schema_with(config, &["apply", "--yes", "-D", DATABASE, file]).expect_code(3), &["could not be read"]);
     let (begins, ends) = ("BEGIN ".repeat(2000), " END;".repeat(2000));
     let block = format!("DELIMITER $$\nBEGIN NOT ATOMIC {begins}DELETE FROM t WHERE id = 3;{ends} END$$\n");
-    std::fs::write(file, long(1) + &deep(2) + &block).unwrap();
+    std::fs::write(file, long(1) + &deep(2, 150) + &block).unwrap();
     schema_with(config, &["apply", "--yes", "-D", DATABASE, file]).expect_code(0);
 
-    std::fs::write(file, long(4) + &deep(5)).unwrap();
+    std::fs::write(file, long(4) + &deep(5, 1000)).unwrap();
     let (login, source) = (format!("--defaults-file={}", sandbox.app_cnf().display()), format!("source {file}"));
     let client = ["/usr/bin/mariadb", &login, "-h{host}", "-P{port}", DATABASE, "-e", &source];
     schema_with(config, &[&["migrate", "--yes", "--"], &client[..]].concat()).expect_code(0);
