@@ -30,8 +30,8 @@ pub fn tests() -> Vec<Test> {
     let own = vec![
         test!(Quick, a_family_is_swapped_under_writes),
         test!(Long, a_killed_revert_brings_a_family_back),
-        test!(Full, resumed_after_a_kill_at_every_step),
-        test!(Full, aborted_after_a_kill_at_every_step),
+        test!(Search, resumed_after_a_kill_at_every_step),
+        test!(Search, aborted_after_a_kill_at_every_step),
         test!(Long, updates_of_connected_tables_do_not_hang_the_cluster),
         test!(Quick, nothing_is_cut_and_no_id_comes_twice),
         test!(Full, cascades_within_a_table_whose_key_changes),
