@@ -1,6 +1,7 @@
 //! What went wrong, in the form that a person at three in the morning needs: what happened, whether the cluster
 //! changed, and which command to run next. The exit codes of the program live here and nowhere else.
 
+use crate::consent::{Question, advice};
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
@@ -105,6 +106,8 @@ pub struct Failure {
     pub hints: Vec<String>,
     /// The command to run next, ready to be pasted.
     pub next: Option<String>,
+    /// The questions whose answers would let the command go on. The hints end with the advice on them.
+    pub questions: Vec<Question>,
 }
 
 /// Stands in [`Failure::next`] for the command line that was typed, which only the program's `main` knows.
@@ -113,7 +116,7 @@ pub(crate) const SAME_COMMAND_PLACEHOLDER: &str = "the same command with ";
 impl Failure {
     /// A failure that ends the process with `code`.
     pub fn new(code: ExitCode, message: impl Into<String>) -> Self {
-        Self { code, message: message.into(), hints: Vec::new(), next: None }
+        Self { code, message: message.into(), hints: Vec::new(), next: None, questions: Vec::new() }
     }
 
     /// A wrong command line or configuration (exit 2).
@@ -135,6 +138,64 @@ impl Failure {
     pub fn hint(mut self, hint: impl Into<String>) -> Self {
         self.hints.push(hint.into());
         self
+    }
+
+    /// The refusal of one question, before anything was changed.
+    pub(crate) fn unanswered(question: Question) -> Self {
+        let mut failure = Self::refused(format!("{} Nothing was changed.", question.cause));
+        if !question.safer.is_empty() {
+            failure.hints.push(question.safer.clone());
+        }
+        failure.asking(vec![question])
+    }
+
+    /// Adds how to answer these questions, whose causes it has named already.
+    #[must_use]
+    pub(crate) fn asking(mut self, questions: Vec<Question>) -> Self {
+        self.hints.extend(advice::sentences(&questions));
+        match advice::offered_option(&questions) {
+            Some(option) => Self { questions, ..self.again_with(option) },
+            None => Self { questions, ..self },
+        }
+    }
+
+    /// Joins the refusals of several questions. The first one's message leads.
+    pub(crate) fn asking_all(failures: Vec<Self>) -> Option<Self> {
+        let (mut all, mut questions) = (None::<Self>, Vec::new());
+        for failure in failures {
+            let (said, open) = failure.without_advice();
+            open.into_iter().for_each(|question| question.add_to(&mut questions));
+            let Some(first) = &mut all else {
+                all = Some(said);
+                continue;
+            };
+            for line in std::iter::once(said.message).chain(said.hints) {
+                if line != first.message && !first.hints.contains(&line) {
+                    first.hints.push(line);
+                }
+            }
+        }
+        Some(all?.asking(questions))
+    }
+
+    /// The same after a screen that has shown its questions.
+    #[must_use]
+    pub(crate) fn below_its_questions(self) -> Self {
+        if self.questions.is_empty() {
+            return self;
+        }
+        Self::new(self.code, "The run needs your answer. Nothing was changed.").asking(self.questions)
+    }
+
+    /// Takes it apart into what it says and what it asks, for a door that has its own way to answer.
+    pub(crate) fn without_advice(mut self) -> (Self, Vec<Question>) {
+        let questions = std::mem::take(&mut self.questions);
+        if !questions.is_empty() {
+            let advice = [advice::sentences(&questions), advice::in_migration(&questions)].concat();
+            self.hints.retain(|hint| !advice.contains(hint));
+            self.next = None;
+        }
+        (self, questions)
     }
 
     /// Names the command to run next.

@@ -16,6 +16,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used))]
 
 // Core.
+pub mod consent;
 pub mod ddl;
 pub mod dml;
 pub mod event;

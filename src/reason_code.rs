@@ -1,5 +1,7 @@
 //! The table of all notes and warnings. Each has a code, and the table says what follows from it for the user.
 //!
+//! A harm is no note: it has a row in `consent/risk.rs`, and is asked about.
+//!
 //! Users and stored plans have the spellings, so those stay. A new note does not compile until it has a row here.
 
 /// What follows from a note.
@@ -9,15 +11,12 @@ pub(crate) enum Consequence {
     Explanation,
     /// Information, or an error that clients can retry. A run says it once.
     Notice,
-    /// Damage by our own doing: a lost or wrong write, a lost node, a hang, a stall, a wrong replica or backup, a leak. The plan takes a
-    /// method without it, or the run asks.
-    Harm,
     /// The plain client suffers it too, and no run can prevent it. `docs/reference/beyond-our-reach.md` lists exactly these.
     BeyondReach,
 }
 
 macro_rules! reason_codes {
-    ($($consequence:ident { $($(#[$doc:meta])* $name:ident $spelling:literal $(accepted as $accepted:literal)?,)* })*) => {
+    ($($consequence:ident { $($(#[$doc:meta])* $name:ident $spelling:literal ,)* })*) => {
         /// The code of a note. A plan holds its codes as texts, because each release has its own.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum ReasonCode {
@@ -47,13 +46,6 @@ macro_rules! reason_codes {
                 }
             }
 
-            /// What a user types after `--accept` to take this harm.
-            pub(crate) const fn accept_code(self) -> &'static str {
-                match self {
-                    $($($(Self::$name => $accepted,)?)*)*
-                    _ => self.as_str(),
-                }
-            }
         }
     };
 }
@@ -146,6 +138,7 @@ reason_codes! {
         /// The nodes would compute the same values in TOI, but not one after the other.
         RowsDifferInRoll "rows-differ-in-roll",
         RowsMisfit "rows-misfit",
+        StallOverPolicy "stall-over-policy",
         StallUnknown "stall-unknown",
         StallWithinPolicy "stall-within-policy",
         SwapBack "swap-back",
@@ -168,7 +161,6 @@ reason_codes! {
         TimeZonesDiffer "time-zones-differ",
 
         // Advice for a refused statement.
-        AcceptConditions "accept-conditions",
         AppendMembers "append-members",
         /// The advice holds the whole migration for a column of a foreign key.
         ChangeTogether "change-together",
@@ -229,31 +221,6 @@ reason_codes! {
         ServerIdsDiffer "server-ids-differ",
         TenantsDiffer "tenants-differ",
         UntestedVersion "untested-version",
-    }
-    Harm {
-        AuditCrash "audit-crash",
-        ClusterHang "cluster-hang",
-        ConversionWindow "conversion-window",
-        CopiedMeanwhile "copied-meanwhile",
-        DiskSpace "disk-space",
-        ForeignKeyGap "foreign-key-gap",
-        InsertIdLost "insert-id-lost",
-        LargeWriteSet "large-write-set",
-        LockReleased "lock-released",
-        NoBalancer "no-balancer",
-        NoRollback "no-rollback",
-        NotInBinlog "not-in-binlog",
-        PurgeStops "purge-stops",
-        ReplicationStops "replication-stops",
-        RollUnsafe "roll-unsafe",
-        RowOrder "row-order" accepted as "values-change",
-        RowsUnchecked "rows-unchecked",
-        SlowCatchUp "slow-catch-up",
-        StallOverPolicy "stall-over-policy" accepted as "write-stall",
-        TemporaryTable "temporary-table",
-        TriggerFails "trigger-fails",
-        UniqueKeyGap "unique-key-gap",
-        WritesRejected "writes-rejected",
     }
     BeyondReach {
         GaleraLosesCommits "galera-loses-commits",
@@ -319,13 +286,6 @@ impl RowDefect {
         }
     }
 }
-
-// Conditions of a roll. Users type them after `--accept`, so they are compared as texts.
-pub(crate) const CONVERSION_WINDOW: &str = "conversion-window";
-pub(crate) const DROPPED_COLUMN_UNUSED: &str = "dropped-column-unused";
-pub(crate) const NEW_COLUMN_UNUSED: &str = "new-column-unused";
-pub(crate) const RENAMED_COLUMN_UNUSED: &str = "renamed-column-unused";
-pub(crate) const UNTESTED_VERSION: &str = "untested-version";
 
 #[cfg(test)]
 mod tests {

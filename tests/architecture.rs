@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 /// Plain data and functions: no files, network, clock, environment or printing.
 #[rustfmt::skip]
 const CORE: &[&str] = &[
-    "ddl", "dml", "event", "failure", "groups", "lint", "migration", "ordering", "plan", "quirk", "reason_code",
+    "consent", "ddl", "dml", "event", "failure", "groups", "lint", "migration", "ordering", "plan", "quirk", "reason_code",
     "report", "run", "server_error", "sql", "stored", "text", "upgrade", "usage", "verify", "wanted", "wsrep_status",
 ];
 

@@ -91,7 +91,7 @@ impl Fleet {
         Self { balancers, unguarded, min_serving, gone: Vec::new(), unreported: Mutex::default(), permit: None }
     }
 
-    /// What somebody has to consent to (`--accept no-balancer`) when no balancer, or not every one, can be told to
+    /// What somebody has to consent to (`no-balancer`) when no balancer, or not every one, can be told to
     /// drain; `None` when all can.
     pub(crate) fn why_consent_is_needed(&self) -> Option<&'static str> {
         self.unguarded.then_some(

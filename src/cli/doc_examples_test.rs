@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 
 use clap::error::ErrorKind;
 
-use super::accept_codes::CODES;
 use super::help;
+use crate::consent::{Risk, Scope};
 use crate::failure::ExitCode;
 
 const FALLBACKS: &str = "docs/concepts/fallbacks.md";
@@ -157,13 +157,13 @@ fn literals_after(marker: &str, folder: &str) -> Vec<String> {
 
 #[test]
 fn every_condition_and_check_is_listed() {
-    for (page, heading, marker, folder) in [
-        (FALLBACKS, "Conditions of a roll", "sides.add_condition(", "src/ddl/compat"),
-        (FALLBACKS, "Conditions of a roll", "sides.add_guarded_condition(", "src/ddl/compat"),
-        (CODES_PAGE, "Preflight checks", " name:", "src/plan/check"),
+    let conditions = Risk::ALL.iter().filter(|risk| risk.scope() == Scope::Roll).map(ToString::to_string).collect();
+    for (page, heading, codes) in [
+        (FALLBACKS, "Conditions of a roll", conditions),
+        (CODES_PAGE, "Preflight checks", literals_after(" name:", "src/plan/check")),
     ] {
         let text = section(page, heading);
-        for code in literals_after(marker, folder) {
+        for code in codes {
             assert!(text.contains(&format!("`{code}`")), "{page} lacks `{code}`");
         }
     }
@@ -178,28 +178,6 @@ fn section(page: &str, heading: &str) -> String {
     let text = read(page);
     let (_, rest) = text.split_once(&format!("\n## {heading}\n")).expect(heading);
     rest.split("\n## ").next().unwrap().to_owned()
-}
-
-#[test]
-fn every_code_that_can_be_accepted_is_listed() {
-    let source: String = files_below(&root().join("src"), "rs").iter().flat_map(fs::read_to_string).collect();
-    let is_constant = |name: &&str| name.len() > 3 && name.chars().all(|char| char.is_ascii_uppercase() || char == '_');
-    let asked = ["accepts(", "--accept {"].into_iter().flat_map(|marker| source.split(marker).skip(1));
-    let constants: Vec<&str> = asked.filter_map(|rest| rest.split([')', '}']).next()).filter(is_constant).collect();
-    assert!(constants.len() > 20, "{constants:?}");
-    let page = section(CODES_PAGE, "Codes to accept") + &section(FALLBACKS, "Conditions of a roll");
-    for constant in constants {
-        let (_, rest) = source.split_once(&format!("const {constant}: &str = \"")).expect(constant);
-        let code = rest.split('"').next().unwrap();
-        assert!(page.contains(&format!("`{code}`")), "{CODES_PAGE} lacks `{code}`");
-        assert!(CODES.contains(&code), "accept_codes.rs lacks `{code}`");
-    }
-    for code in ["sides.add_condition(", "sides.add_guarded_condition("]
-        .iter()
-        .flat_map(|it| literals_after(it, "src/ddl/compat"))
-    {
-        assert!(CODES.contains(&code.as_str()), "accept_codes.rs lacks `{code}`");
-    }
 }
 
 #[test]

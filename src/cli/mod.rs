@@ -1,6 +1,6 @@
 //! The command line: what was typed becomes settings, a command runs, and its outcome becomes an exit code.
 
-mod accept_codes;
+mod accept;
 mod beside;
 mod child;
 mod commands;
@@ -124,10 +124,8 @@ pub fn main() -> std::process::ExitCode {
     }
     let asks_for_help = std::env::args_os().nth(1).is_some_and(|word| word == "--help" || word == "help");
     let command = if asks_for_help { help::with_groups(help::command()) } else { help::command() };
-    let parsed = habits::parse(command, std::env::args_os().collect()).and_then(|matches| {
-        accept_codes::warnings(&matches).iter().for_each(|warning| output::note(warning));
-        Cli::from_arg_matches(&matches)
-    });
+    let parsed =
+        habits::parse(command, std::env::args_os().collect()).and_then(|matches| Cli::from_arg_matches(&matches));
     let mut cli = match parsed {
         Ok(cli) => cli,
         Err(error) => {

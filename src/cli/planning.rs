@@ -10,6 +10,7 @@ use super::databases::DatabaseArgs;
 use super::input::InputArgs;
 use super::terminal::output;
 use super::wanted::{Folder, IgnoreArgs};
+use crate::cli::accept::AcceptArg;
 use crate::cluster::Connector;
 use crate::config::{Offline, Settings, parse_duration};
 use crate::engine::migrate::choose_node;
@@ -63,9 +64,8 @@ pub(super) struct RequestArgs {
     /// How statements reach the nodes.
     #[arg(long, value_enum, default_value_t, value_name = "METHOD")]
     pub(super) method: MethodArg,
-    /// Accept a condition that the plan printed, by its code; may be repeated.
-    #[arg(long, value_name = "CODE", value_delimiter = ',')]
-    pub(super) accept: Vec<String>,
+    #[command(flatten)]
+    pub(super) accept: AcceptArg,
     /// How long the questions to the rows (duplicates, orphans, ...) of one statement may take, such as 30s.
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = parse_duration)]
     pub(super) check_timeout: Duration,
@@ -150,7 +150,7 @@ impl RequestArgs {
             way: self.direction(),
             database: self.databases.database.clone(),
             wanted: self.method.into(),
-            accepted: self.accept.clone(),
+            consent: self.accept.consent(),
             check_timeout: self.check_timeout,
             shows_values: self.values,
             to_run,
@@ -190,7 +190,7 @@ impl RequestArgs {
     ) -> Result<(), Failure> {
         let node = choose_node(connector, None).await?;
         let databases = self.databases.names(connector, &node, settings).await?;
-        for pending in folder.migrations((connector, &node), &databases, &self.accept).await? {
+        for pending in folder.migrations((connector, &node), &databases, &self.accept.consent()).await? {
             let tenant = self.databases.are_tenants().then_some(pending.database);
             if let Some(alike) = request.texts.iter_mut().find(|text| *text.bytes == pending.script.as_bytes()) {
                 alike.databases.extend(tenant);

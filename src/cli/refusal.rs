@@ -1,33 +1,72 @@
 //! What a command says when its plan is refused.
 
-use std::collections::BTreeSet;
 use std::path::Path;
 
 use super::databases::DatabaseArgs;
-use super::terminal::consent::{command_with, this_command_with};
+use super::terminal::consent::this_command_with;
 use super::terminal::output;
+use crate::consent::{Question, advice};
 use crate::failure::Failure;
 use crate::migration::Framework;
 use crate::plan::{Plan, PlannedStatement};
 use crate::reason_code::ReasonCode;
+use crate::report;
 use crate::sql::without_secrets;
 use crate::text::shell_word;
 
-/// Adds the ways on. People paste the next command without reading it, so that one only shows the plan: an override stands in the
-/// text. `typed` are the arguments of this command.
-pub(super) fn with_next_steps(mut failure: Failure, plan: &Plan, typed: impl Iterator<Item = String>) -> Failure {
-    if plan.refused().all(|statement| !statement.open.is_empty()) {
-        let open: BTreeSet<&str> = plan.refused().flat_map(|statement| &statement.open).map(String::as_str).collect();
-        let option = format!("--accept {}", Vec::from_iter(open).join(","));
-        if !failure.hints.iter().any(|hint| hint.contains(&option)) {
-            failure = failure.hint(format!("To take that risk, add `{option}`."));
+/// Refuses a plan that holds a refused statement, with the reasons and the ways on.
+pub(super) fn refuse_what_is_refused(plan: &Plan) -> Result<(), Failure> {
+    if plan.refused().next().is_none() {
+        return Ok(());
+    }
+    let shown = plan.shown();
+    let (folded, asks) = (report::files::fold_tenants(&shown), !plan.questions().is_empty());
+    let (message, most) = match asks {
+        true => (NEEDS_ANSWER, advice::MOST_IDS),
+        false => (IS_REFUSED, report::warnings::MOST_ALIKE),
+    };
+    let (mut failure, mut refused) = (Failure::refused(message), folded.refused());
+    for statement in refused.by_ref().take(most) {
+        let why = statement.reasons.iter().filter(|reason| statement.decided_by.contains(&reason.code));
+        let why: Vec<&str> = why.map(|reason| reason.text.as_str()).collect();
+        let place = format!("Statement {} ({}:{})", statement.index, statement.source.file, statement.source.line);
+        let tenant = statement.source.tenant.as_ref().map_or(String::new(), |tenant| format!(" in {tenant}"));
+        failure = failure.hint(format!("{place}{tenant}: {}", why.join(" ")));
+        for question in statement.questions.iter().filter(|question| !statement.explains(question)) {
+            failure = failure.hint(format!("{question} [{}]", question.risk));
+        }
+        for harm in report::warnings::lasting_effects(statement) {
+            failure = failure.hint(format!("Warning: {}", harm.text));
+        }
+        for alternative in statement.other_ways() {
+            failure = alternative.text.lines().fold(failure, Failure::hint);
         }
     }
-    if let Some(next) = next_for_script(plan) {
-        return failure.next(next);
+    if let more @ 1.. = refused.count() {
+        failure = failure
+            .hint(format!("And {}. The plan lists all with `-v`.", report::count(more, "more refused statement")));
     }
-    let kept = typed.filter(|word| !["--dry-run", "--detach", "-v", "-q", "--quiet"].contains(&word.as_str()));
-    failure.next(command_with(kept, "--dry-run -v"))
+    Err(with_ways_on(failure, plan))
+}
+
+/// The same after a screen that has shown the reasons.
+pub(super) fn refusal_below_plan(plan: &Plan) -> Option<Failure> {
+    plan.refused().next()?;
+    Some(with_ways_on(Failure::refused(if plan.questions().is_empty() { IS_REFUSED } else { NEEDS_ANSWER }), plan))
+}
+
+const IS_REFUSED: &str = "The plan holds a statement that is refused. Nothing was changed.";
+const NEEDS_ANSWER: &str = "The plan needs your answer. Nothing was changed.";
+
+fn with_ways_on(failure: Failure, plan: &Plan) -> Failure {
+    let failure = asking_about_statements(failure, plan, plan.questions());
+    next_for_script(plan).into_iter().fold(failure, Failure::next)
+}
+
+/// Adds how to answer questions about statements: by the option, or in their files.
+pub(super) fn asking_about_statements(failure: Failure, plan: &Plan, questions: Vec<Question>) -> Failure {
+    let in_files = if plan.read_as.is_empty() { Vec::new() } else { advice::in_migration(&questions) };
+    in_files.into_iter().fold(failure.asking(questions), Failure::hint)
 }
 
 /// The script that a refusal proposes in the place of its file, with the statement that it is proposed at.
@@ -39,7 +78,7 @@ fn proposed_script(plan: &Plan) -> Option<(&PlannedStatement, &str)> {
 }
 
 /// The command that writes the proposed script to a file, if there is one.
-pub(super) fn next_for_script(plan: &Plan) -> Option<String> {
+fn next_for_script(plan: &Plan) -> Option<String> {
     let can_write = std::env::args().any(|word| word == "plan" || word == "apply");
     proposed_script(plan).filter(|_| can_write).map(|_| this_command_with("--write-script together.sql"))
 }
@@ -74,9 +113,8 @@ mod tests {
     #[test]
     fn the_next_command_overrides_nothing() {
         let plan = crate::plan::tests::plan("UPDATE t SET id = id + 1");
-        let typed = ["apply", "--quiet", "m.sql"].map(String::from).into_iter();
-        let failure = with_next_steps(Failure::refused("Refused."), &plan, typed);
-        assert_eq!(failure.hints, ["To take that risk, add `--accept large-write-set`."]);
-        assert_eq!(failure.next.unwrap(), "schema apply m.sql --dry-run -v");
+        let failure = refuse_what_is_refused(&plan).unwrap_err();
+        let advice = format!("To let all writes wait, add `--accept large-write-set@{}`.", failure.questions[0].id);
+        assert_eq!((failure.hints.last(), failure.next), (Some(&advice), None));
     }
 }

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use super::input::read_file;
 use super::terminal::output;
 use crate::cluster::{Connector, Node};
+use crate::consent::{Consent, Question, Risk, Subject};
 use crate::engine::commands::wanted::{Differ, Present};
 use crate::failure::Failure;
 use crate::sql::{Dialect, ServerVersion};
@@ -91,8 +92,10 @@ impl Folder {
         differ: &mut Differ<'_>,
         present: &mut Present,
         database: Option<&str>,
-        may_drop_all: bool,
+        consent: &Consent,
     ) -> Result<Migration, Failure> {
+        let subject = Subject::named(&[database.unwrap_or_default()]);
+        let may_drop_all = consent.allows(Risk::DropAll, &subject);
         if self.is_conversion {
             return differ.migration(present, &in_utf8mb4(&present.schema)).await;
         }
@@ -102,8 +105,8 @@ impl Folder {
             let has = if wanted.is_empty() { "no CREATE statement" } else { "none of the present tables" };
             let text =
                 format!("`{}` has {has}, so everything would be dropped. Nothing was changed.", self.path.display());
-            return Err(Failure::usage(text)
-                .hint(format!("Check the folder's name. If you mean it, add `--accept {DROP_ALL_ACCEPT_CODE}`.")));
+            let question = Question::new(Risk::DropAll, &subject, text.clone());
+            return Err(Failure::usage(text).hint("Check the folder's name.").asking(vec![question]));
         }
         if let Some(writer) = self.partial_dump_tool() {
             let spared = present.spare_other_kinds(&mut wanted).join(", ");
@@ -133,7 +136,7 @@ impl Folder {
         &self,
         (connector, node): (&Connector, &Node),
         databases: &[String],
-        accepted: &[String],
+        consent: &Consent,
     ) -> Result<Vec<Pending>, Failure> {
         let mut differ = Differ::new(Some((connector, node)), &self.ignored);
         let all = async {
@@ -141,14 +144,7 @@ impl Folder {
             for database in databases {
                 connector.report_wait(format!("comparing {database} with {}", self.path.display()));
                 let mut present = Present::read(connector, node, database, &self.ignored).await?;
-                let migration = self
-                    .migration(
-                        &mut differ,
-                        &mut present,
-                        Some(database),
-                        accepted.iter().any(|it| it == DROP_ALL_ACCEPT_CODE),
-                    )
-                    .await?;
+                let migration = self.migration(&mut differ, &mut present, Some(database), consent).await?;
                 let mut script = migration.script(&present.usual_mode);
                 if self.is_conversion {
                     let version = connector.observe(node, async |session| session.version()).await?;
@@ -169,9 +165,6 @@ impl Folder {
         all
     }
 }
-
-/// Accepting this code lets a declarative schema drop every table.
-pub(super) const DROP_ALL_ACCEPT_CODE: &str = "drop-all";
 
 /// The migration of one database.
 pub(super) struct Pending {

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use super::missing_grant::missing_grant;
+use crate::consent::Question;
 use crate::failure::{ExitCode, Failure, sentence};
 use crate::plan::facts::Unseen;
 use crate::server_error;
@@ -72,7 +73,10 @@ pub enum ClusterError {
         /// Column and value.
         what: String,
     },
-    /// A statement was not sent, because it could hang the cluster.
+    /// Nothing was sent, because it needs the user's answer.
+    #[error("{0}")]
+    Unanswered(Box<Question>),
+    /// A statement was not sent, because it could hang the cluster. Its sender makes a question of that.
     #[error("{0}")]
     WouldHang(String),
     /// Nothing was sent, because the members have changed or the lease is in doubt. The text says which.
@@ -101,6 +105,12 @@ pub enum ClusterError {
 impl From<ClusterError> for Unseen {
     fn from(error: ClusterError) -> Self {
         Self { why: error.to_string().trim_end_matches('.').to_owned(), grant: error.grant().map(ToOwned::to_owned) }
+    }
+}
+
+impl From<Question> for ClusterError {
+    fn from(question: Question) -> Self {
+        Self::Unanswered(Box::new(question))
     }
 }
 
@@ -254,6 +264,7 @@ impl From<ClusterError> for Failure {
     /// For commands that have changed nothing yet: not enough could be observed.
     fn from(error: ClusterError) -> Self {
         let code = match error {
+            ClusterError::Unanswered(question) => return Self::unanswered(*question),
             ClusterError::Usage(_) => ExitCode::Usage,
             ClusterError::WouldHang(_) | ClusterError::NotReplicated(_) | ClusterError::NewerJournal(_) => {
                 ExitCode::Refused

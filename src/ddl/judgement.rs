@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::consent::Risk;
 use crate::reason_code::{Consequence, ReasonCode};
 use crate::sql::Span;
 
@@ -78,13 +79,24 @@ pub enum Verdict {
     Unsafe,
 }
 
-/// Something that must hold for a statement to be safe, with a stable code that `--accept` names.
+/// Something that must hold for a statement to be safe, with the code of the risk that it does not.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Condition {
     /// Kebab case, stable: `new-column-unused`.
     pub code: String,
     /// What the application must not do, and until when.
     pub text: String,
+}
+
+impl Condition {
+    pub(crate) fn new(risk: Risk, text: impl Into<String>) -> Self {
+        Self { code: risk.code().to_owned(), text: text.into() }
+    }
+
+    /// `None` for a code that only an earlier release had.
+    pub(crate) fn risk(&self) -> Option<Risk> {
+        Risk::parse(&self.code)
+    }
 }
 
 /// Why something was judged as it was.
@@ -105,6 +117,16 @@ impl Reason {
     /// What a statement means on a server, by whichever client it is sent. Tables of rules hold these codes, and none is a harm of ours.
     pub(crate) fn of_statement(code: impl Into<String>, text: impl Into<String>) -> Self {
         Self { code: code.into(), text: text.into() }
+    }
+
+    /// A harm that a statement would do. The plan asks about it, or takes another method.
+    pub(crate) fn of_harm(risk: Risk, text: impl Into<String>) -> Self {
+        Self::of_statement(risk.code(), text)
+    }
+
+    /// The risk that it names. A note may have the code of one, such as `data-loss`, and is none.
+    pub(crate) fn harm(&self) -> Option<Risk> {
+        if ReasonCode::parse(&self.code).is_some() { None } else { Risk::parse(&self.code) }
     }
 
     pub(crate) fn consequence(&self) -> Consequence {

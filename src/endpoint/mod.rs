@@ -25,7 +25,6 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use sha2::{Digest, Sha256};
 use tokio::net::{TcpListener, ToSocketAddrs};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep};
@@ -41,10 +40,12 @@ pub(crate) use sizes::TableSize;
 pub(crate) use write_set::{Stall, WriteSet};
 
 use crate::config::{Node, Settings};
+use crate::consent::WrittenAnswer;
 use crate::migration::repair_step;
 use crate::plan::Policy;
 use crate::plan::past::SentKind;
-use crate::sql::{Dialect, TableName, for_digest, tokens};
+pub(crate) use crate::sql::digest;
+use crate::sql::{Dialect, TableName};
 use crate::wire::{Encryption, PasswordProof, TlsOffer, Wire};
 
 /// What clients ask of whoever runs the endpoint.
@@ -100,6 +101,8 @@ pub struct Announced {
     pub database: Option<String>,
     /// The text is exact, and means the same in another session with the same settings.
     pub may_replay: bool,
+    /// As in [`Change`].
+    pub answers: Vec<WrittenAnswer>,
     pub dialect: Dialect,
     /// The client's session, which does nothing else until it has its answer.
     pub backend: Arc<tokio::sync::Mutex<BackendConnection>>,
@@ -156,16 +159,6 @@ pub struct Waiting {
     _client: oneshot::Sender<()>,
 }
 
-/// Identifies a statement and its values, whatever its comments and spacing. Secrets are no part of it.
-pub(crate) fn digest(sql: &str, dialect: Dialect, values: &[u8]) -> String {
-    let (sql, mut hash) = (for_digest(sql), Sha256::new());
-    for token in tokens(&sql, dialect) {
-        hash.update(token.text(&sql));
-        hash.update([0]);
-    }
-    hex::encode(&hash.chain_update(values).finalize()[..12])
-}
-
 /// What the clients have done, as far as the endpoint sees it.
 #[derive(Clone, Debug, Default)]
 pub struct Seen {
@@ -216,6 +209,8 @@ pub struct Change {
     /// The row change was rolled back, because it had changed too many rows for one write set.
     pub was_too_large: bool,
     pub sql: String,
+    /// The answers that the client has sent as comments before it.
+    pub answers: Vec<WrittenAnswer>,
     /// The dialect in which the session parses the statement.
     pub dialect: Dialect,
     /// The client's session, which does nothing else meanwhile.

@@ -4,6 +4,7 @@ use std::cell::LazyCell;
 use std::collections::BTreeMap;
 
 use super::{By, Finding, ParsedFile, Problem, Unit};
+use crate::consent::{Question, Risk, advice};
 use crate::migration::{Direction, MigrationFile, Text};
 use crate::plan::facts::TableFacts;
 use crate::plan::{Analyzer, Keeping, Method, Plan, PlannedStatement, Situation, build};
@@ -81,12 +82,18 @@ fn method_sentence(plan: &Plan, unit: &Unit<'_>) -> Option<String> {
     let is_part = |it: &&PlannedStatement| it.source.written.as_ref().unwrap_or(&it.source.sql) == unit.sql;
     let parts = Vec::from_iter(plan.statements.iter().filter(is_part));
     if let Some(refused) = parts.iter().find(|part| part.method() == Method::Refuse) {
-        return Some(match refused.open.as_slice() {
-            [] => match refused.alternatives.iter().find(|advice| advice.is(ReasonCode::Split)) {
-                Some(advice) => format!("{REFUSES}. {}", advice.text),
-                None => format!("{REFUSES}; `schema plan` says why."),
-            },
-            codes => format!("`schema apply` runs it only with `--accept {}`.", codes.join(",")),
+        return Some(match refused.questions.as_slice() {
+            // A stall is what the finding is about, so the advice to split comes first.
+            [] | [Question { risk: Risk::WriteStall, .. }] => {
+                match refused.alternatives.iter().find(|advice| advice.is(ReasonCode::Split)) {
+                    Some(advice) => format!("{REFUSES}. {}", advice.text),
+                    None => format!("{REFUSES}; `schema plan` says why."),
+                }
+            }
+            questions => format!(
+                "`schema apply` runs it only with `{}`.",
+                advice::option_for_each(questions.iter().map(|it| it.risk))
+            ),
         });
     }
     let methods = [

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::framework::layout::BREAKPOINT;
 use super::{Direction, Evidence, Framework, Migration, MigrationFile, Unreadable};
+use crate::consent::{AnswerReader, WrittenAnswer};
 use crate::sql::{self, ClientCommand, Content, Dialect, LineIndex, Piece, spliced};
 
 /// What keeps a file from being planned.
@@ -85,11 +86,23 @@ impl MigrationFile<'_> {
         dialect: Dialect,
         mut visit: impl FnMut(&sql::Statement<'_>) -> Result<(), Unreadable>,
     ) -> Result<FileSummary, Unreadable> {
+        self.each_with_answers(wanted, dialect, |statement, _| visit(statement))
+    }
+
+    /// Like [`Self::each`], with the answers that stand before each statement.
+    pub(super) fn each_with_answers(
+        self,
+        wanted: Direction,
+        dialect: Dialect,
+        mut visit: impl FnMut(&sql::Statement<'_>, &[WrittenAnswer]) -> Result<(), Unreadable>,
+    ) -> Result<FileSummary, Unreadable> {
         let written = Migration::read(self, dialect);
         let drops_returns = self.reading.is_script && self.text.contains('\r') && written.drops_carriage_returns();
-        let visit = |statement: &sql::Statement<'_>| match drops_returns {
-            true => visit(&sql::Statement { text: &statement.text.replace("\r\n", "\n"), ..statement.clone() }),
-            false => visit(statement),
+        let visit = |statement: &sql::Statement<'_>, answers: &[WrittenAnswer]| match drops_returns {
+            true => {
+                visit(&sql::Statement { text: &statement.text.replace("\r\n", "\n"), ..statement.clone() }, answers)
+            }
+            false => visit(statement, answers),
         };
         if let Some(obstacle) = written.template_tag().or_else(|| written.missing_value(wanted)) {
             return Err(written.unreadable(obstacle));
@@ -119,8 +132,9 @@ impl Migration<'_> {
     pub fn obstacles(&self) -> Vec<Obstacle> {
         let mut all = self.layout.faults.clone();
         all.extend(self.template_tag().filter(|_| self.unread().is_empty()));
-        let mut doubted = None;
+        let (mut doubted, mut reader) = (None, AnswerReader::default());
         for piece in self.script().pieces() {
+            all.extend(self.answers_before(&piece, &mut reader).err());
             let section = self.section(piece.span.start);
             if matches!(piece.content, Content::Statement(_)) && doubted.replace(section.start) != Some(section.start) {
                 all.extend(self.why_unclear_if_run(&piece));
@@ -135,7 +149,7 @@ impl Migration<'_> {
     fn visit_statements(
         &self,
         wanted: Direction,
-        mut visit: impl FnMut(&sql::Statement<'_>) -> Result<(), Unreadable>,
+        mut visit: impl FnMut(&sql::Statement<'_>, &[WrittenAnswer]) -> Result<(), Unreadable>,
     ) -> Result<FileSummary, Unreadable> {
         if let Some(fault) = self.layout.faults.first() {
             return Err(self.unreadable(fault.clone()));
@@ -143,7 +157,9 @@ impl Migration<'_> {
         let (framework, evidence) = self.framework;
         let mut summary = FileSummary { file: self.path.to_owned(), framework, evidence, other_way: 0, skipped: 0 };
         let undoes = wanted == Direction::Down && !self.layout.rollback.texts.is_empty();
+        let mut reader = AnswerReader::default();
         for piece in self.script().pieces() {
+            let answers = self.answers_before(&piece, &mut reader).map_err(|obstacle| self.unreadable(obstacle))?;
             let direction = self.direction(piece.span.start);
             // Where the way of a statement is in doubt, neither way is known. A condition concerns its own way.
             let concerns = |doubt: &Obstacle| doubt.cause != Cause::Condition || direction == wanted || undoes;
@@ -151,16 +167,28 @@ impl Migration<'_> {
                 return Err(self.unreadable(doubt));
             }
             match (&piece.content, direction) {
-                _ if direction == wanted => self.visit_piece(&piece, &self.code, &mut visit)?,
+                _ if direction == wanted => {
+                    self.visit_piece(&piece, &self.code, &mut |statement| visit(statement, &answers))?
+                }
                 (Content::Statement(_), Direction::Elsewhere) => summary.skipped += 1,
                 (Content::Statement(_), _) => summary.other_way += 1,
                 _ => {}
             }
         }
         if undoes {
-            self.visit_rollback_statements(&mut visit)?;
+            self.visit_rollback_statements(&mut |statement| visit(statement, &[]))?;
         }
         Ok(summary)
+    }
+
+    /// The answers that stand before a piece, if it is a statement. `reader` must see each piece.
+    pub(crate) fn answers_before(
+        &self,
+        piece: &Piece<'_>,
+        reader: &mut AnswerReader,
+    ) -> Result<Vec<WrittenAnswer>, Obstacle> {
+        reader.read(&self.code, piece).map_err(|(span, why)| Obstacle::new(span, Cause::Text, why))?;
+        Ok(if matches!(piece.content, Content::Statement(_)) { reader.take() } else { Vec::new() })
     }
 
     /// The way back of Liquibase stands in comments, after each changeset; the last changeset is undone first.

@@ -8,6 +8,7 @@ use sha2::{Digest, Sha256};
 
 use super::framework::placeholder;
 use super::{Direction, FileSummary, MigrationFile, Reading, Unreadable, flyway};
+use crate::consent::WrittenAnswer;
 use crate::sql::{Dialect, Source, Statement, is_secret_variable_name, secrets};
 
 /// A text with statements.
@@ -74,14 +75,34 @@ impl Text {
         dialect: Dialect,
         mut visit: impl FnMut(&Statement<'_>) -> Result<(), Unreadable>,
     ) -> Result<FileSummary, Unreadable> {
+        self.visit_with_answers(way, dialect, |statement, _| visit(statement))
+    }
+
+    /// Like [`Self::visit_statements`], with the answers that stand before each statement.
+    pub(crate) fn visit_with_answers(
+        &self,
+        way: Direction,
+        dialect: Dialect,
+        mut visit: impl FnMut(&Statement<'_>, &[WrittenAnswer]) -> Result<(), Unreadable>,
+    ) -> Result<FileSummary, Unreadable> {
         let source = Source::new(&self.bytes);
         let is_meant =
             |at: &usize| !self.passed.contains(at) && self.changeset.as_ref().is_none_or(|it| it.range.contains(at));
-        MigrationFile { path: &self.name, text: source.text(), invalid: source.invalid(), reading: &self.reading }.each(
-            way,
-            dialect,
-            |statement| if is_meant(&statement.offset) { visit(statement) } else { Ok(()) },
-        )
+        MigrationFile { path: &self.name, text: source.text(), invalid: source.invalid(), reading: &self.reading }
+            .each_with_answers(way, dialect, |statement, answers| {
+                if is_meant(&statement.offset) { visit(statement, answers) } else { Ok(()) }
+            })
+    }
+
+    /// Whether `accept[run-again]` stands before its first statement.
+    pub(crate) fn may_run_each_time(&self, dialect: Dialect) -> bool {
+        let mut of_first = None;
+        // What cannot be read is reported when the statements are analyzed.
+        let _ = self.visit_with_answers(Direction::Up, dialect, |_, answers| {
+            of_first.get_or_insert_with(|| answers.iter().any(WrittenAnswer::lets_file_run_again));
+            Ok(())
+        });
+        of_first.unwrap_or(false)
     }
 
     /// Collects the secrets of its statements and placeholders, so that no output has them.
@@ -146,12 +167,13 @@ pub struct FileId {
 }
 
 impl FileId {
-    /// `bytes` are decoded. A byte order mark and the line ends do not count: git and editors change them.
+    /// `bytes` are decoded. A byte order mark and the line ends do not count: git and editors change them. Nor does an
+    /// answer, which is added to a file that has stopped or run.
     pub(crate) fn new(name: impl Into<String>, bytes: &[u8]) -> Self {
         let source = Source::new(bytes);
         let mut hash = Sha256::new();
         let text = source.text().trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']);
-        for line in text.lines().flat_map(|line| line.split('\r')) {
+        for line in text.lines().flat_map(|line| line.split('\r')).filter_map(crate::consent::without_answer) {
             hash.update(line);
             hash.update("\n");
         }
@@ -193,5 +215,11 @@ mod tests {
             assert_eq!(checksum(bytes), plain);
         }
         assert_ne!(checksum(b"DO 1;\n\nDO 2;\n"), plain);
+        for answered in
+            ["-- schema: accept[data-loss] unread\r\nDO 1;\nDO 2;", "DO 1;\n/* schema: accept[data-loss] x */ DO 2;"]
+        {
+            assert_eq!(checksum(answered.as_bytes()), plain);
+        }
+        assert_ne!(checksum(b"DO 1;\n/* schema: accept[data-loss] x */ DO 3;\nDO 2;"), plain);
     }
 }

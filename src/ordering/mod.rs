@@ -50,22 +50,19 @@ pub(crate) use statement::Ddl;
 
 use crate::sql::TableName;
 
-/// The `--accept` code for DDL that has no safe spelling, while clients write to a connected table.
-pub(crate) const CLUSTER_HANG: &str = "cluster-hang";
-
 /// Why such DDL needs consent, and what to do.
 pub(crate) fn hang_warning(written: &TableName) -> String {
     format!(
         "By a server bug it can hang the whole cluster while clients write to {written}, which is connected with its table \
-         by foreign keys or triggers. Pause these writes, or take the risk: --accept {CLUSTER_HANG}."
+         by foreign keys or triggers. Pause these writes first."
     )
 }
 
 /// The same for a statement that lasts, although nobody writes to the `connected` table now.
 pub(crate) fn long_hang_warning(connected: &TableName) -> String {
     format!(
-        "By a server bug, one write to {connected} during this statement can hang the whole cluster. If nobody writes to the tables \
-         that foreign keys or triggers connect with its table, add --accept {CLUSTER_HANG}."
+        "By a server bug, one write to {connected} during this statement can hang the whole cluster. It is safe only if nobody writes to the \
+         tables that foreign keys or triggers connect with its table."
     )
 }
 

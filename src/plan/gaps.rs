@@ -1,16 +1,16 @@
 //! The gaps that a tool's statement opens. `apply` sees where such a gap ends, and puts a fence around it. `migrate` cannot see
 //! ahead, so it asks before the gap opens, if clients use the table.
 
+use super::Analysis;
 use super::backfill::RowHistory;
 use super::facts::TableName;
 use super::shadow_table::{joins_alike, parent_of};
-use super::{Analysis, COPIED_MEANWHILE, FOREIGN_KEY_GAP, UNIQUE_KEY_GAP};
+use crate::consent::Risk;
 use crate::ddl::model::{ColumnId, Table};
 use crate::usage::lower;
 
 pub(crate) struct Gap {
-    /// The `--accept` code.
-    pub(crate) code: &'static str,
+    pub(crate) risk: Risk,
     /// The tables whose writes it concerns.
     pub(crate) tables: Vec<TableName>,
     pub(crate) text: String,
@@ -22,7 +22,7 @@ impl Gap {
             "Clients use {table}. If the tool creates the trigger `{trigger}` again, their writes miss it until then. CREATE OR \
              REPLACE TRIGGER has no such gap."
         );
-        Self { code: COPIED_MEANWHILE, tables: vec![table], text }
+        Self { risk: Risk::CopiedMeanwhile, tables: vec![table], text }
     }
 
     /// An earlier fill has run in chunks, and the next one is for the rest of its rows.
@@ -31,7 +31,7 @@ impl Gap {
             "Clients use {table}, and an earlier UPDATE has filled this column in some of its rows, in chunks. A row that they have \
              changed meanwhile can get neither value. Fill the column by one UPDATE with CASE."
         );
-        Self { code: COPIED_MEANWHILE, tables: vec![table], text }
+        Self { risk: Risk::CopiedMeanwhile, tables: vec![table], text }
     }
 
     /// The gaps of the last statement of `history`, which is a schema change.
@@ -42,7 +42,7 @@ impl Gap {
                 "Clients know the name {what}, and find it empty until the tool has filled it. What they write until then can \
                  be wrong or lost. Fill it under a new name, and rename it afterwards."
             );
-            Self { code: COPIED_MEANWHILE, tables: vec![table], text }
+            Self { risk: Risk::CopiedMeanwhile, tables: vec![table], text }
         };
         let mut gaps = Vec::from_iter(history.old_names_taken_by(analysis.index).into_iter().map(taken_name));
         if let (Some(before), Some(after), Some(name)) =
@@ -65,7 +65,7 @@ impl Gap {
                      then, and their deletes do not cascade.",
                     key.name
                 );
-                gaps.push(Self { code: FOREIGN_KEY_GAP, tables: vec![name.clone(), parent_of(name, key)], text });
+                gaps.push(Self { risk: Risk::ForeignKeyGap, tables: vec![name.clone(), parent_of(name, key)], text });
             }
         }
         let gets_unique_key = after.keys.iter().any(|key| key.kind.is_unique() && !before.keys.contains(key));
@@ -79,7 +79,7 @@ impl Gap {
                      have no gap, drop and add it in one statement.",
                     key.name
                 );
-                gaps.push(Self { code: UNIQUE_KEY_GAP, tables: vec![name.clone()], text });
+                gaps.push(Self { risk: Risk::UniqueKeyGap, tables: vec![name.clone()], text });
             }
         }
         gaps

@@ -19,6 +19,7 @@ mod overtaking;
 pub(crate) mod past;
 mod policy;
 mod privileges;
+mod questions;
 mod quorum;
 mod redact;
 mod retired;
@@ -39,9 +40,8 @@ mod watch;
 
 pub use analyze::analysis::{Analyses, Analysis, DataConcerned, MethodFacts, PartOf, Replacements, RowChangeFacts};
 pub(crate) use analyze::autocommit::without_autocommit;
-pub(crate) use analyze::data_loss::DATA_LOSS;
-pub(crate) use analyze::dependents::{TRIGGER_FAILS, obstacle, warnings};
 pub use analyze::dependents::{dependents, taken};
+pub(crate) use analyze::dependents::{obstacle, warnings};
 pub(crate) use analyze::named_objects::routine;
 pub use analyze::named_objects::{Named, UnqualifiedName};
 pub use analyze::role::{StatementRole, limits, role};
@@ -57,8 +57,6 @@ pub use backfill::NewNames;
 pub(crate) use backfill::{SourceColumn, locked_tables};
 pub(crate) use batches::{BATCH_CHECK_INTERVAL, Batch, batch_lengths, note_batch_starts};
 pub use build::build;
-pub(crate) use build::{LARGE_WRITE_SET, NO_ROLLBACK, PURGE_STOPS, ROWS_UNCHECKED};
-pub(crate) use check::{NO_BALANCER, NOT_IN_BINLOG};
 pub use estimate::Amount;
 pub(crate) use estimate::busy::{Traffic, contended_tables};
 pub use estimate::catch_up::WriteLoad;
@@ -77,11 +75,9 @@ pub(crate) use method::advice::drop_refused_advice;
 pub use method::alternatives::alternatives;
 pub use method::connections::Connections;
 pub(crate) use method::connections::Hang;
-pub(crate) use method::decide::ROLL_UNSAFE;
-pub(crate) use method::decide::WRITE_STALL;
-pub use method::decide::{Decision, Question, Rolling, decide};
+pub use method::decide::{Decision, Facts, Rolling, decide};
 pub use method::passes::passes;
-pub(crate) use method::rejected_writes::{WRITES_REJECTED, is_rejected_write, rejecting_table};
+pub(crate) use method::rejected_writes::{is_rejected_write, rejecting_table};
 pub(crate) use method::temporary_names::STREAMING_GATE;
 pub(crate) use method::temporary_names::{
     GUARD_PREFIX, OLD_TABLE_PREFIX, OWN_SESSION_VARIABLE, SHADOW_TABLE_PREFIX, SWAP_BACK_TABLE_PREFIX, TriggerKind,
@@ -97,7 +93,7 @@ pub use privileges::{Level, Need, Right, When, needs};
 pub(crate) use quorum::stays_primary;
 pub(crate) use retired::SHADOW_COLUMN_PREFIX;
 pub use retired::{HiddenColumn, RetiredCopy, RetiredMethod};
-pub(crate) use revert::{PARTIAL_REVERT, REVERT_TEXT_NAME, Revert, definitions_left_by};
+pub(crate) use revert::{REVERT_TEXT_NAME, Revert, definitions_left_by};
 pub(crate) use rewrite::create_select::may_insert_rows;
 pub use rewrite::keep_dropped::{Keeping, keep};
 pub use roll_order::Failover;
@@ -110,7 +106,6 @@ pub use seal::FORMAT;
 pub(crate) use seal::seal_of;
 pub use shadow_table::inflow::Inflow;
 pub use shadow_table::revertible_swap::{OldTable, RevertibleSwap, SwapBack, SwapId};
-pub(crate) use shadow_table::swaps::{FOREIGN_KEY_GAP, UNIQUE_KEY_GAP};
 pub(crate) use shadow_table::values::{Values, shape};
 pub use shadow_table::{
     AlterStep, KeyNames, KeyStage, Keyless, LateIndexes, Link, Mirror, RangeProof, RowCopy, ShadowLink, ShadowTable,
@@ -130,8 +125,7 @@ pub use watch::late::LateWatch;
 pub(crate) use watch::late_planning::{WITHOUT_FOREIGN_KEY_CHECKS, defer_null_checks, drop_accepted_orphan_checks};
 pub(crate) use watch::new_column::holds_one_of;
 pub(crate) use watch::{
-    COPIED_MEANWHILE, KEEP_CLIENT_VALUES, LOCK_RELEASED, RECOMPUTE_VALUES, RecordTable, SourceCheck,
-    WRITTEN_KEYS_COLUMNS, WRITTEN_KEYS_TABLE, WatchRecord, reject, reject_only_handlers,
+    RecordTable, SourceCheck, WRITTEN_KEYS_COLUMNS, WRITTEN_KEYS_TABLE, WatchRecord, reject, reject_only_handlers,
 };
 
 #[cfg(test)]

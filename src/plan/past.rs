@@ -233,6 +233,8 @@ impl Past<'_> {
             known: None,
             part_of: PartOf { written: 0, number: 1, of: 1 },
             written: None,
+            question_id: None,
+            answers: &[],
             steps: Vec::new(),
             routine: None,
         });

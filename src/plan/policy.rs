@@ -1,5 +1,6 @@
 //! What the site allows: `[policy]` of `schema.toml`.
 
+use crate::consent::Risk;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -116,9 +117,9 @@ pub struct Policy {
     /// Under `migrate`, a commit that stalls the cluster needs consent. It decides no method, so plans do not store it.
     #[serde(skip)]
     pub confirm_large_write_set: bool,
-    /// The codes of the questions about the site that are answered, for where the servers do not show the answer.
+    /// The [questions about the site](crate::consent::SiteQuestion) that are answered for all runs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub accept: Vec<String>,
+    pub accept: Vec<Risk>,
 }
 
 impl Policy {

@@ -3,7 +3,6 @@
 use std::borrow::Cow;
 
 use super::{Execution, Plan, PlannedStatement, StatementSource, Watch};
-use crate::ddl::Reason;
 use crate::ddl::ast::ClauseSummary;
 use crate::sql::secrets::{self, Secrets};
 use crate::sql::{has_literal, is_withheld, may_hold_secret, without_secrets};
@@ -35,6 +34,7 @@ impl Plan {
             steps
                 .chain(&mut statement.source.session)
                 .chain(&mut statement.source.written)
+                .chain(statement.source.answers.iter_mut().map(|answer| &mut answer.reason))
                 .chain(replayed_updates_mut(&mut statement.watches))
                 .chain(shadow_alters_mut(&mut statement.execution))
                 .for_each(hide);
@@ -65,6 +65,7 @@ impl Plan {
         for statement in &mut plan.statements {
             statement.source.written.take_if(|written| is_withheld(written));
             statement.source.session.retain(|sql| !is_withheld(sql));
+            statement.source.answers.iter_mut().for_each(|answer| hide(&mut answer.reason));
             // Blank these texts instead of removing them, so that a resumed run stops where it needs one.
             let texts = statement
                 .source
@@ -124,7 +125,8 @@ fn replayed_updates_mut(watches: &mut [Watch]) -> impl Iterator<Item = &mut Stri
 /// A reason may quote a piece of the statement that lacks the word by which a secret is known.
 fn hide_in_reasons(statement: &mut PlannedStatement) {
     let own = Secrets::of(&statement.source.sql);
-    for Reason { text, .. } in statement.alternatives.iter_mut().chain(&mut statement.reasons) {
+    let reasons = statement.alternatives.iter_mut().chain(&mut statement.reasons).map(|reason| &mut reason.text);
+    for text in reasons.chain(statement.questions.iter_mut().map(|question| &mut question.cause)) {
         *text = own.masked_message(text);
         hide(text);
     }

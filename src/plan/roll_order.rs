@@ -3,6 +3,7 @@
 use super::check::{Finding, Verdict};
 use super::facts::{NodeObservation, seen_node, seen_nodes};
 use super::{AfterDrainTimeout, Override, Plan, Writer};
+use crate::consent::{Question, Risk, Subject};
 use crate::reason_code::ReasonCode;
 
 /// How a load balancer chooses the one node that takes writes.
@@ -107,8 +108,13 @@ pub(crate) fn bypass_finding(plan: &Plan, node: &str, (count, who): (u64, &str),
     );
     let advice =
         "Add their balancer as a [[balancer]], name the users in [policy] ignore_users, or move them yourself.";
-    let code = if write { ReasonCode::NoBalancer } else { ReasonCode::ClientsBypass };
-    Finding::harm(BYPASS_CHECK, plan, code, saw, advice).on(node)
+    let finding = match write {
+        true => {
+            Finding::harm(BYPASS_CHECK, plan, Question::new(Risk::NoBalancer, &Subject::CLUSTER, saw).safer(advice))
+        }
+        false => Finding::note(BYPASS_CHECK, ReasonCode::ClientsBypass, saw, advice),
+    };
+    finding.on(node)
 }
 
 #[cfg(test)]

@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 
 use super::facts::{TableFacts, TableName};
 use super::{Analysis, LateWatch, Override, Policy, Rates, RevertibleSwap, Rolling, Strategy, SwapBack};
+use crate::consent::{Consent, Question, Risk, Subject};
 use crate::ddl::Reason;
 
+static NO_ANSWERS: Consent = Consent::NONE;
 static NO_SIZES: BTreeMap<TableName, TableFacts> = BTreeMap::new();
 static NO_OBSTACLES: BTreeMap<usize, Vec<Reason>> = BTreeMap::new();
 static NO_TABLES: BTreeMap<TableName, Reason> = BTreeMap::new();
@@ -23,14 +25,13 @@ pub struct Situation<'a> {
     pub can_drain: bool,
     /// Why the preflight would refuse any roll, as the beginning of a sentence.
     pub against_roll: Option<&'static str>,
-    /// The plan is a trial, for which `accepted` has `writes-rejected` although the user has not said so.
-    pub assumes_consent: bool,
+
     /// The nodes in the order of a roll.
     pub nodes: &'a [String],
     /// The method given with `--method`.
     pub wanted: Override,
-    /// The codes that the user accepted.
-    pub accepted: &'a [String],
+    /// The user's answers. `None` in a trial in which no answer counts, not even one in the migration.
+    pub consent: Option<&'a Consent>,
     /// The tables concerned, as they are on the node where they are largest.
     pub sizes: &'a BTreeMap<TableName, TableFacts>,
     /// The smallest buffer pool of all nodes, in bytes, where it is known.
@@ -63,10 +64,10 @@ impl<'a> Situation<'a> {
             rolling: Rolling::Offline,
             can_drain: false,
             against_roll: None,
-            assumes_consent: false,
+
             nodes: &[],
             wanted: Override::Auto,
-            accepted: &[],
+            consent: Some(&NO_ANSWERS),
             sizes: &NO_SIZES,
             memory: None,
             obstacles: &NO_OBSTACLES,
@@ -89,7 +90,15 @@ impl<'a> Situation<'a> {
         self.can_drain && self.policy.allows(Strategy::Rsu) && self.rolling.nodes() > self.policy.min_serving.max(1)
     }
 
-    pub(super) fn accepts(&self, code: &str) -> bool {
-        self.accepted.iter().any(|accepted| accepted == code)
+    /// The question, if it has no answer.
+    pub(super) fn open(&self, question: Question) -> Option<Question> {
+        match self.consent {
+            Some(consent) => consent.require(question).err(),
+            None => Some(question),
+        }
+    }
+
+    pub(super) fn allows(&self, risk: Risk, subject: &Subject<'_>) -> bool {
+        self.consent.is_some_and(|consent| consent.allows(risk, subject))
     }
 }

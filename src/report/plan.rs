@@ -8,6 +8,7 @@ use super::fold::{columns, wrap};
 use super::grid::Grid;
 use super::style::count;
 use super::{Style, files, one_line, printable, warnings};
+use crate::consent::{Risk, advice};
 use crate::ddl;
 use crate::groups::grouped;
 use crate::lint::rules::redundant_index;
@@ -15,8 +16,8 @@ use crate::migration::{Evidence, Framework};
 use crate::ordering::SMALL_FILE_BYTES;
 use crate::plan::check::{Finding, Verdict};
 use crate::plan::setup_notes::ONLY_BY_SST;
-use crate::plan::{Costs, DATA_LOSS, Destroyed, LOCK_RELEASED, Method, Pass, Plan, PlannedStatement, Revert};
-use crate::reason_code::{ReasonCode, UNTESTED_VERSION};
+use crate::plan::{Costs, Destroyed, Method, Pass, Plan, PlannedStatement, Revert};
+use crate::reason_code::ReasonCode;
 use crate::sql::{Dialect, ServerVersion};
 use crate::text::{first_few, seconds};
 
@@ -192,7 +193,7 @@ fn numbered_label(what: &str, indexes: &[usize]) -> String {
 
 /// The reasons that hold for a statement's method. The lock that its ALTER TABLE would take is not taken by a copy.
 pub(super) fn reasons(statement: &PlannedStatement) -> impl Iterator<Item = &ddl::Reason> {
-    let is_of_alter = |code: &str| code.starts_with("lock-") && code != LOCK_RELEASED;
+    let is_of_alter = |code: &str| code.starts_with("lock-") && code != Risk::LockReleased.code();
     statement.reasons.iter().filter(move |reason| !(statement.method().swaps() && is_of_alter(&reason.code)))
 }
 
@@ -423,12 +424,14 @@ fn write_all_decision_items(page: &mut String, plan: &Plan, style: Style) {
     for statement in &plan.statements {
         let notes = needless_work_reason(statement).into_iter().chain(warnings::noticed_by_clients(statement));
         let mut codes = Vec::from_iter(notes.map(|note| note.code.as_str()));
-        let must_be_read = !statement.conditions.is_empty() || codes.iter().any(|code| warnings::is_loss(code));
+        let must_be_read = !statement.conditions.is_empty()
+            || !statement.source.answers.is_empty()
+            || codes.iter().any(|code| warnings::is_loss(code));
         if statement.method() == Method::Refuse {
             codes.extend(statement.decided_by.iter().map(String::as_str).chain([method_label(statement)]));
         }
         // The verdict has named each of these losses.
-        codes.extend(statement.destroys.first().map(|_| DATA_LOSS));
+        codes.extend(statement.destroys.first().map(|_| Risk::DataLoss.code()));
         if !must_be_read && codes.is_empty() && statement.source.written.is_none() {
             continue;
         }
@@ -474,7 +477,8 @@ fn write_decision_items<'p>(
         return;
     }
     if refused {
-        let decided = |reason: &&ddl::Reason| reason.code != DATA_LOSS && statement.decided_by.contains(&reason.code);
+        let decided =
+            |reason: &&ddl::Reason| reason.code != Risk::DataLoss.code() && statement.decided_by.contains(&reason.code);
         for reason in statement.reasons.iter().filter(decided) {
             once(page, "why", reason);
         }
@@ -485,28 +489,46 @@ fn write_decision_items<'p>(
     for note in warnings::noticed_by_clients(statement) {
         once(page, "note", note);
     }
-    for condition in &statement.conditions {
-        item(page, style, if refused { "accept" } else { "holds while" }, &condition.code, &condition.text);
-    }
+    write_answers(page, statement, style);
     if refused {
-        for alternative in &statement.alternatives {
+        for alternative in statement.other_ways() {
             item(page, style, "instead", &alternative.code, &alternative.text);
+        }
+    } else {
+        for condition in &statement.conditions {
+            item(page, style, "holds while", &condition.code, &condition.text);
         }
     }
     page.push('\n');
+}
+
+/// The answers that stand in the migration, and those that are still needed. A cause that the reasons have is not repeated.
+fn write_answers(page: &mut String, statement: &PlannedStatement, style: Style) {
+    for answer in &statement.source.answers {
+        match answer.flaw().filter(|_| !answer.lets_file_run_again()) {
+            Some(flaw) => item(page, style, "comment", "", &flaw),
+            None => item(page, style, "answered", "", &format!("{}: {}", answer.risk, answer.reason)),
+        }
+    }
+    for question in &statement.questions {
+        let cause = if statement.explains(question) { "" } else { &question.cause };
+        item(page, style, "accept", "", &format!("{cause} {}", advice::option([question])));
+    }
 }
 
 /// Everything that is known about a statement.
 fn write_explanation(page: &mut String, statement: &PlannedStatement, style: Style) {
     head(page, statement, Detail::Full, style);
     for destroyed in &statement.destroys {
-        item(page, style, "destroys", DATA_LOSS, &destroyed.what());
+        item(page, style, "destroys", Risk::DataLoss.code(), &destroyed.what());
         if let Some(instead) = destroyed.instead() {
             item(page, style, "instead", "", &instead);
         }
     }
     // Losses and warnings have places of their own.
-    for reason in reasons(statement).filter(|reason| reason.code != DATA_LOSS && !warnings::is_lasting(&reason.code)) {
+    for reason in
+        reasons(statement).filter(|reason| reason.code != Risk::DataLoss.code() && !warnings::is_lasting(&reason.code))
+    {
         item(page, style, "why", &reason.code, &reason.text);
     }
     let mixes = match statement.method() {
@@ -521,12 +543,13 @@ fn write_explanation(page: &mut String, statement: &PlannedStatement, style: Sty
             item(page, style, if asked { "holds while" } else { "guarded" }, &condition.code, &condition.text);
         }
     }
-    for condition in &statement.conditions {
+    for condition in statement.conditions.iter().filter(|_| statement.questions.is_empty()) {
         if statement.rsu.conditions.iter().all(|known| known.code != condition.code) {
-            item(page, style, "accept", &condition.code, &condition.text);
+            item(page, style, "accepted", &condition.code, &condition.text);
         }
     }
-    for alternative in &statement.alternatives {
+    write_answers(page, statement, style);
+    for alternative in statement.other_ways() {
         item(page, style, "instead", &alternative.code, &alternative.text);
     }
     if let Some(back) = &statement.rollback {
@@ -548,7 +571,7 @@ fn write_explanation(page: &mut String, statement: &PlannedStatement, style: Sty
 /// One labelled sentence, wrapped to the page under its own indentation. What destroys data stands out.
 fn item(page: &mut String, style: Style, label: &str, code: &str, text: &str) {
     const INDENT: usize = 15;
-    let loss = code == DATA_LOSS;
+    let loss = code == Risk::DataLoss.code();
     // A script is printed as it is, to be copied.
     let (text, script) = match text.split_once('\n') {
         Some(both) if code == ReasonCode::ChangeTogether.as_str() => both,
@@ -649,7 +672,9 @@ fn write_footer(page: &mut String, plan: &Plan, findings: &[Finding], detail: De
     if warns_of_sst(plan) {
         let _ = writeln!(page, "{ONLY_BY_SST}");
     }
-    if plan.dialect().version.is_untested() && findings.iter().all(|finding| finding.check != UNTESTED_VERSION) {
+    if plan.dialect().version.is_untested()
+        && findings.iter().all(|finding| finding.check != ReasonCode::UntestedVersion.as_str())
+    {
         let _ = writeln!(page, "{}", untested_version_note(plan));
     }
     let compared = plan.statements.iter().flat_map(|statement| &statement.verify_rows);

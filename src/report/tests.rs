@@ -180,6 +180,7 @@ fn the_status_at_80_columns() {
 fn the_history_and_a_stop_at_80_columns() {
     let statement = super::run::PastStatement {
         index: 1,
+        answers: Vec::new(),
         state: None,
         sql: "ALTER TABLE shop.orders ADD COLUMN shipped DATETIME NULL".into(),
         method: crate::plan::Method::Toi,
@@ -217,6 +218,7 @@ fn the_history_and_a_stop_at_80_columns() {
         lacks_node: false,
         keeps_copy: false,
         way_on: Default::default(),
+        question: None,
         statements: Vec::new(),
     };
     let stop = at_80_columns(|style| answer(&ending, None, &[], Some(&half_way()), style));
@@ -309,6 +311,7 @@ fn the_events_of_a_run() {
             lacks_node: false,
             keeps_copy: false,
             way_on: Default::default(),
+            question: None,
             statements: Vec::new(),
         };
         lines.push_str(&format!(

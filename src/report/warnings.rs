@@ -26,10 +26,9 @@ pub(super) fn is_lasting(code: &str) -> bool {
 /// What clients can notice of a statement.
 pub(super) fn noticed_by_clients(statement: &PlannedStatement) -> impl Iterator<Item = &Reason> {
     statement.reasons.iter().filter(|reason| match reason.consequence() {
-        Consequence::Explanation => false,
+        // Otherwise a harm is why the statement is refused, or why it has another method.
+        Consequence::Explanation => reason.harm().is_some() && !statement.decided_by.contains(&reason.code),
         Consequence::Notice | Consequence::BeyondReach => !is_lasting(&reason.code),
-        // Otherwise it is why the statement is refused, or why it has another method.
-        Consequence::Harm => !statement.decided_by.contains(&reason.code),
     })
 }
 

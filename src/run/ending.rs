@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{FaultKind, Goal, Rotation, RunPlan, Standing, State, StatementResult, StatementState, WayOn};
+use crate::consent::Question;
 use crate::failure::ExitCode;
 use crate::plan::Method;
 
@@ -90,6 +91,9 @@ pub struct Ending {
     pub keeps_copy: bool,
     #[serde(skip)]
     pub way_on: WayOn,
+    /// The question at which the run has stopped.
+    #[serde(skip)]
+    pub question: Option<Box<Question>>,
     /// What has become of each statement.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub statements: Vec<StatementResult>,
@@ -108,6 +112,7 @@ pub(super) fn ending(plan: &RunPlan, state: &State) -> Ending {
         lacks_node: false,
         keeps_copy: keeps_copy(plan, state),
         way_on: state.fault.as_ref().map(|fault| fault.way_on).unwrap_or_default(),
+        question: state.fault.as_ref().and_then(|fault| fault.question.clone()),
         statements: state.results(plan),
     };
     if ending.outcome != Outcome::Resumable || state.fault.as_ref().is_none_or(|it| it.kind != FaultKind::LeaseLost) {

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::consent::Consent;
 use crate::ddl::Verdict;
 use crate::ddl::ast::Kind;
 use crate::plan::{Method, PassStep, Plan, PlannedStatement, batch_lengths};
@@ -100,7 +101,7 @@ impl RunPlan {
 }
 
 impl RunStatement {
-    fn of(statement: &PlannedStatement, accepted: &[String]) -> Self {
+    fn of(statement: &PlannedStatement, accepted: &Consent) -> Self {
         Self {
             index: statement.index,
             // A swap cannot be undone: what was written since is not in the old table or column.
@@ -116,12 +117,15 @@ impl RunStatement {
     }
 }
 
-fn can_run_by_rsu(statement: &PlannedStatement, accepted: &[String]) -> bool {
-    let holds = match statement.rsu.verdict {
-        Verdict::Safe => true,
-        Verdict::Conditional => statement.rsu.conditions.iter().all(|condition| accepted.contains(&condition.code)),
-        Verdict::Unsafe => false,
-    };
+fn can_run_by_rsu(statement: &PlannedStatement, accepted: &Consent) -> bool {
+    let holds =
+        match statement.rsu.verdict {
+            Verdict::Safe => true,
+            Verdict::Conditional => statement.rsu.conditions.iter().all(|condition| {
+                condition.risk().is_some_and(|risk| accepted.allows(risk, &statement.source.subject()))
+            }),
+            Verdict::Unsafe => false,
+        };
     holds && statement.conversion_window().is_none()
 }
 
@@ -151,7 +155,7 @@ mod tests {
                      "conditions": [{ "code": "no-nulls", "text": "" }] },
         }))
         .unwrap();
-        RunStatement::of(&statement, accepted)
+        RunStatement::of(&statement, &Consent::from(accepted.to_vec()))
     }
 
     #[test]

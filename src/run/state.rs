@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::Direction;
 use super::method_state::{Extent, MethodState, Toi};
 use super::plan::{RunPass, RunPlan};
+use crate::consent::Question;
 use crate::failure::ExitCode;
 
 /// Where a node stands as far as clients are concerned.
@@ -127,6 +128,9 @@ pub struct Fault {
     pub spoils_copy: bool,
     #[serde(skip)]
     pub way_on: WayOn,
+    /// The question whose answer would let the run go on.
+    #[serde(skip)]
+    pub question: Option<Box<Question>>,
 }
 
 /// What leads on from a stop.
@@ -136,7 +140,7 @@ pub enum WayOn {
     Resume,
     /// `resume` would stop at the same place.
     Abort,
-    /// The text offers several commands. Each loses something, so none is the next step.
+    /// The run has a question. Each answer risks something, so none is the next step.
     Choose,
     /// Another process has taken the run over.
     Look,
@@ -153,7 +157,14 @@ impl Fault {
             is_passing: false,
             spoils_copy: false,
             way_on: WayOn::Resume,
+            question: None,
         }
+    }
+
+    /// A stop at a question. The run's last lines say how to answer it.
+    pub fn asking(question: Question) -> Self {
+        let fault = Self::new(FaultKind::Refused, question.to_string());
+        Self { way_on: WayOn::Choose, question: Some(Box::new(question)), ..fault }
     }
 
     /// A failure after which the copy must not be swapped in, such as a wrong row.

@@ -16,7 +16,7 @@ use super::process::{self, Process, RunAs};
 use super::server::Server;
 use super::shape::{self, Shape};
 use super::{files, ports};
-use crate::plan::check::site_answers::SiteQuestion;
+use crate::consent::SiteQuestion;
 use crate::retry::{Backoff, retry};
 
 /// The longest path that a unix socket may have, less the longest name that a sandbox puts below its folder.
@@ -375,8 +375,8 @@ min_serving = {serving}
 "
         );
         let answered: &[SiteQuestion] =
-            if self.record.shows_clients { &[SiteQuestion::InsertIds] } else { &SiteQuestion::ALL };
-        text += &format!("accept = {:?}\n", Vec::from_iter(answered.iter().map(|question| question.code())));
+            if self.record.shows_clients { &[SiteQuestion::INSERT_IDS] } else { SiteQuestion::ALL };
+        text += &format!("accept = {:?}\n", Vec::from_iter(answered.iter().map(|site| site.risk.code())));
         text
     }
 }

@@ -29,6 +29,7 @@ mod client;
 mod cursor;
 mod definer;
 mod dialect;
+mod digest;
 mod functions;
 mod lexer;
 mod mistyped;
@@ -50,6 +51,7 @@ pub(crate) use client::{UNSAFE_CHARSETS, dialect_after, dialect_after_set, has_o
 pub(crate) use cursor::Cursor;
 pub(crate) use definer::with_definer;
 pub use dialect::Dialect;
+pub(crate) use digest::digest;
 pub(crate) use functions::Function;
 pub(crate) use lexer::unquote;
 pub(crate) use lexer::without_comments;
@@ -63,8 +65,8 @@ pub use quote::{quote_name, quote_text};
 pub use secret::first_words;
 pub(crate) use secret::values::Values;
 pub(crate) use secret::{
-    for_digest, has_literal, has_secret_keyword, is_secret_variable_name, is_withheld, known as secrets,
-    mask_keeping_length, may_hold_secret, span_of_strings, without_secrets, without_strings,
+    has_literal, has_secret_keyword, is_secret_variable_name, is_withheld, known as secrets, mask_keeping_length,
+    may_hold_secret, span_of_strings, without_secrets, without_strings,
 };
 pub(crate) use session_setup::{RESET_CHARSET_SQL, SessionSetup};
 pub use source::Source;

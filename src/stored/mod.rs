@@ -26,7 +26,7 @@ pub(crate) mod triggers;
 use serde_json::{Value, json};
 
 pub(crate) use plan::{migrate_run, optional_plan};
-pub(crate) use saved_plan::{Difference, REPLANNED, SavedPlan};
+pub(crate) use saved_plan::{Difference, SavedPlan};
 
 use crate::plan::FORMAT;
 

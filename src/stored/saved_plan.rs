@@ -7,9 +7,6 @@ use super::{Unreadable, plan};
 use crate::plan::{Basis, FORMAT, Plan, PlannedStatement, seal_of};
 use crate::sql::without_secrets;
 
-/// The `--accept` code for running today's plan instead of one that an earlier release saved.
-pub(crate) const REPLANNED: &str = "replanned";
-
 /// A saved plan whose hash has been verified.
 #[derive(Clone, Debug)]
 pub(crate) struct SavedPlan {

@@ -28,11 +28,11 @@ pub(crate) enum VerdictWord {
 /// One check and what it found.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Check {
-    /// The name by which `--accept` takes responsibility for the check.
+    /// Its name, which is the code of a risk if it is `acceptable`.
     pub code: String,
     #[serde(rename = "finding", with = "VerdictWord")]
     pub verdict: Verdict,
-    /// Whether `--accept` may overrule the check.
+    /// Whether an answer may overrule the check.
     pub acceptable: bool,
     /// What was seen, and what to do about it.
     pub text: String,

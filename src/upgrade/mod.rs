@@ -54,10 +54,7 @@ pub(crate) use provider::ProviderVersion;
 pub(crate) use quorum::quorum_without;
 pub(crate) use render::human;
 pub(crate) use series::may_need_sst_across_series;
-pub(crate) use settings::{
-    CAN_START_CODE, NextStart, OwnSettings, READ_ONLY_CHANGES_CODE, SETTINGS_CHANGE_CODE, SettingChange, Variable,
-    changed_variables,
-};
+pub(crate) use settings::{NextStart, OwnSettings, SettingChange, Variable, changed_variables};
 pub(crate) use shutdown::{End, Process, shutdown_outcome};
 pub(crate) use spare::{has_left, may_reboot, may_stop};
 pub(crate) use surroundings::{Boot, Inventory, Packages, Protocols, Surroundings, Undrainable};

@@ -3,9 +3,9 @@
 use super::check_names::{Check, Subject};
 use super::series::{Jump, jump, path};
 use super::surroundings::Inventory;
+use crate::consent::Risk;
 use crate::ddl::knowledge::reserved_since;
 use crate::quirk::Quirk;
-use crate::reason_code::UNTESTED_VERSION;
 use crate::sql::ServerVersion;
 
 /// Defaults that clients notice: the variable, the first version with the new default, the old one, and what changes.
@@ -30,7 +30,7 @@ pub(super) fn checks(subject: &Subject) -> Vec<Check> {
     let mut checks = vec![supported_step(from, to)];
     if to.is_untested() {
         let text = format!("No test has met {}. What it changes is known only in part.", subject.target);
-        checks.push(Check::fail(UNTESTED_VERSION, text).acceptable());
+        checks.push(Check::fail(Risk::UntestedVersion.code(), text).acceptable());
     }
     checks.extend(removed_variables(from, to));
     match &subject.around.inventory {

@@ -3,11 +3,9 @@
 use super::check_names::{Check, Subject};
 use super::target::Runs;
 use super::{ProviderVersion, Surroundings, Target};
+use crate::consent::Risk;
 use crate::plan::check::Verdict;
 use crate::plan::facts::{NodeFacts, NodeObservation, seen_nodes};
-
-/// The name by which somebody has a revision installed that no server shows.
-pub(super) const REVISION_ACCEPT_CODE: &str = "package-revision";
 
 /// Checks whether the nodes show which of them run the target's release and package revision.
 pub(super) fn revision_is_visible(subject: &Subject) -> Check {
@@ -16,18 +14,18 @@ pub(super) fn revision_is_visible(subject: &Subject) -> Check {
     let unknown: Vec<&str> =
         subject.answering_nodes().filter(|(_, node)| runs(node) == Runs::Unknown).map(|(name, _)| name).collect();
     if unknown.is_empty() || target.restart {
-        return Check::pass(REVISION_ACCEPT_CODE, "The version of a node shows whether it runs the target.");
+        return Check::pass(Risk::PackageRevision.code(), "The version of a node shows whether it runs the target.");
     }
     let numbers = target.version;
     let text = format!(
-        "{} report {numbers}, and not which package of it: it is unknown whether that is {}. With --accept {REVISION_ACCEPT_CODE} \
+        "{} report {numbers}, and not which package of it: it is unknown whether that is {}. If you accept that, \
          it is installed there in any case; with --to {numbers} the three numbers are enough.",
         unknown.join(", "),
         target.text
     );
     // Beside nodes that are still to be upgraded it is most likely the work of an earlier run.
     let rest = subject.answering_nodes().any(|(_, node)| runs(node) == Runs::No);
-    Check::new(REVISION_ACCEPT_CODE, if rest { Verdict::Warned } else { Verdict::Unseen }, text).acceptable()
+    Check::new(Risk::PackageRevision.code(), if rest { Verdict::Warned } else { Verdict::Unseen }, text).acceptable()
 }
 
 /// Whether the packages, left to themselves, would bring the target.

@@ -5,6 +5,7 @@ use std::fmt::Write;
 use super::gcache::TransferForecast;
 use super::plan::{NodePlan, UpgradePlan};
 use super::{Runs, Step};
+use crate::consent::advice;
 use crate::plan::check::Verdict;
 use crate::run::Direction;
 
@@ -30,10 +31,9 @@ pub(crate) fn human(plan: &UpgradePlan) -> String {
         let _ = writeln!(text, "  {mark} {}: {}", check.code, check.text);
     }
     let _ = writeln!(text, "\nRollback: {}", plan.way_back);
-    let acceptable = plan.obstacles().filter(|check| check.acceptable);
-    let options: Vec<String> = acceptable.map(|check| format!("--accept {}", check.code)).collect();
-    if !options.is_empty() {
-        let _ = writeln!(text, "Can be overruled: {}", options.join(" "));
+    let questions = plan.questions();
+    if !questions.is_empty() {
+        let _ = writeln!(text, "Can be overruled: {}", advice::option(&questions));
     }
     let verdict = match plan.verdict() {
         Verdict::Passed | Verdict::Limited | Verdict::Warned if plan.is_done() => {

@@ -3,6 +3,7 @@
 use super::resume::{EndArgs, IgnoreWindow, NOTHING_OPEN, end};
 use crate::cli::Global;
 use crate::cli::terminal::run_view::RunView;
+use crate::consent::Consent;
 use crate::engine::{self, Way};
 use crate::failure::{ExitCode, Failure};
 
@@ -27,7 +28,7 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     if args.forget {
         crate::cli::block_on(forget(&args.end, global))
     } else {
-        end(Way::Back, &args.end, IgnoreWindow::default(), &[], global)
+        end(Way::Back, &args.end, IgnoreWindow::default(), Consent::NONE, global)
     }
 }
 

@@ -1,7 +1,7 @@
 //! `schema answer`.
 
 use crate::cli::Global;
-use crate::cli::terminal::consent::{Consent, Terminal};
+use crate::cli::terminal::consent::{Terminal, Yes};
 use crate::cli::terminal::output;
 use crate::config::ConnectionArgs;
 use crate::engine::migrate::OpenQuestion;
@@ -21,7 +21,7 @@ pub(crate) struct Args {
     #[arg(value_name = "ID", required_if_eq("yes", "true"))]
     id: Option<String>,
     #[command(flatten)]
-    consent: Consent,
+    confirm: Yes,
     /// Refuse the statement.
     #[arg(long, conflicts_with = "yes")]
     no: bool,
@@ -37,18 +37,18 @@ async fn answer(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     let settings = global.settings_to_change("schema answer", "schema status", &args.connection)?;
     let connector = global.connect(&settings).await?;
     let open = OpenQuestion::find(&connector, &settings).await?;
-    let Some(open) = open.filter(|open| args.id.as_ref().is_none_or(|id| *id == open.question.id)) else {
+    let Some(open) = open.filter(|open| args.id.as_ref().is_none_or(|id| *id == open.inquiry.id)) else {
         return match args.id {
             Some(id) => Err(Failure::refused(format!("No question `{id}` is open.")).next("schema answer")),
             None => output::print_folded("No question is open.\n").map(|()| ExitCode::Done),
         };
     };
-    let question = printable(&open.question.to_string()).into_owned();
+    let question = printable(&open.inquiry.to_string()).into_owned();
     let accepted = match Terminal::open() {
-        _ if args.consent.yes || args.no => args.consent.yes,
+        _ if args.confirm.yes || args.no => args.confirm.yes,
         Some(mut terminal) => terminal.ask_yes_no(&format!("{question}\nRun it?")),
         None => {
-            output::print_folded(&format!("{question}\nNext: {}\n", open.question.answer_command()))?;
+            output::print_folded(&format!("{question}\nNext: {}\n", open.inquiry.answer_command()))?;
             return Ok(ExitCode::Done);
         }
     };

@@ -6,7 +6,7 @@ use clap::Subcommand;
 
 use super::resume::Gone;
 use crate::balancer::View;
-use crate::cli::terminal::consent::Consent;
+use crate::cli::terminal::consent::Yes;
 use crate::cli::terminal::output;
 use crate::cli::terminal::output::Format;
 use crate::cli::terminal::run_view::{RunFormat, RunView};
@@ -50,7 +50,7 @@ struct Check {
     #[command(flatten)]
     gone: Gone,
     #[command(flatten)]
-    consent: Consent,
+    confirm: Yes,
     /// How to print what was seen.
     #[arg(long, value_enum, default_value_t)]
     format: Format,
@@ -91,7 +91,7 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     }
 }
 
-fn run_admit(node: &str, Check { gone, consent, login, .. }: &Check, global: &Global) -> Result<ExitCode, Failure> {
+fn run_admit(node: &str, Check { gone, confirm, login, .. }: &Check, global: &Global) -> Result<ExitCode, Failure> {
     let settings = global.settings_to_change("schema balancer check", "schema status", &login.clone().into())?;
     block_on(async {
         let connector = Connector::open(&settings).await?;
@@ -101,7 +101,7 @@ fn run_admit(node: &str, Check { gone, consent, login, .. }: &Check, global: &Gl
             output::print_folded(&format!("`--gone-node` keeps {node} out of no load balancer. Nothing was changed."))?;
             return Ok(ExitCode::Done);
         }
-        consent.ask_non_destructive(
+        confirm.ask_non_destructive(
             &format!("Node {node} gets clients again."),
             &connector.cluster_name().await,
             "Do this",
@@ -123,7 +123,7 @@ fn run_check(check: &Check, global: &Global) -> Result<ExitCode, Failure> {
     let mut view = RunView::new(RunFormat::Human, global);
     let agree = |node: &str, cluster: &str| {
         let page = format!("Node {node} is taken out of service for some seconds, and put back.");
-        check.consent.ask_non_destructive(&page, cluster, "Do this")
+        check.confirm.ask_non_destructive(&page, cluster, "Do this")
     };
     let seen = block_on(test_drain(check.node.as_deref(), &check.gone.balancers, &settings, &agree, &mut view));
     view.clear();

@@ -5,9 +5,10 @@ use std::path::{Path, PathBuf};
 use serde_json::json;
 
 use crate::cli::Global;
+use crate::cli::accept::AcceptArg;
 use crate::cli::databases::DatabaseArgs;
 use crate::cli::terminal::output;
-use crate::cli::wanted::{DROP_ALL_ACCEPT_CODE, Folder, IgnoreArgs, Pending};
+use crate::cli::wanted::{Folder, IgnoreArgs, Pending};
 use crate::config::ConnectionArgs;
 use crate::engine::commands::wanted::{Differ, Present};
 use crate::engine::migrate::choose_node;
@@ -32,9 +33,8 @@ pub(crate) struct Args {
     databases: DatabaseArgs,
     #[command(flatten)]
     ignore: IgnoreArgs,
-    /// Accept `drop-all`: the folder is meant, although none of the present tables would stay.
-    #[arg(long, value_name = "CODE", value_parser = [DROP_ALL_ACCEPT_CODE])]
-    accept: Vec<String>,
+    #[command(flatten)]
+    accept: AcceptArg,
     /// How to print it.
     #[arg(long, value_enum, default_value_t)]
     format: output::Format,
@@ -71,7 +71,11 @@ async fn diff_databases(folder: &Path, args: &Args, global: &Global) -> Result<V
     let connector = global.connect(&settings).await?;
     let node = choose_node(&connector, None).await?;
     folder
-        .migrations((&connector, &node), &args.databases.names(&connector, &node, &settings).await?, &args.accept)
+        .migrations(
+            (&connector, &node),
+            &args.databases.names(&connector, &node, &settings).await?,
+            &args.accept.consent(),
+        )
         .await
 }
 
@@ -80,7 +84,7 @@ async fn diff_folders(old: &Path, new: &Path, args: &Args) -> Result<Vec<Pending
     old.ignored = new.ignored.clone();
     let database = args.databases.database.as_deref();
     let (mut present, mut differ) = (Present::of_files(old.wanted(database)?), Differ::new(None, &new.ignored));
-    let migration = new.migration(&mut differ, &mut present, database, !args.accept.is_empty()).await;
+    let migration = new.migration(&mut differ, &mut present, database, &args.accept.consent()).await;
     differ.close().await;
     let (migration, database) = (migration?, database.unwrap_or_default().to_owned());
     let script = migration.script(&present.usual_mode);

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tokio::process::Command;
 
-use crate::cli::terminal::consent::Consent;
+use crate::cli::terminal::consent::Yes;
 use crate::cli::terminal::output;
 use crate::cli::{Global, child};
 use crate::cluster::Connector;
@@ -36,7 +36,7 @@ pub(crate) struct Args {
     command: Vec<OsString>,
     /// This command asks nothing, and takes `--yes` for scripts that give it to every command.
     #[command(flatten)]
-    _consent: Consent,
+    _confirm: Yes,
     #[command(flatten)]
     connection: ConnectionArgs,
 }

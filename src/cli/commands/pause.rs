@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::cli::Global;
-use crate::cli::terminal::consent::Consent;
+use crate::cli::terminal::consent::Yes;
 use crate::cli::terminal::output;
 use crate::config::ConnectionArgs;
 use crate::engine::runtime::control::{Control, Reached};
@@ -24,7 +24,7 @@ Examples:
   schema resume")]
 pub(crate) struct Args {
     #[command(flatten)]
-    consent: Consent,
+    confirm: Yes,
     #[command(flatten)]
     connection: ConnectionArgs,
 }

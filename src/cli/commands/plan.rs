@@ -8,11 +8,13 @@ use clap::ValueEnum;
 use crate::cli::gone_nodes::GoneNodes;
 use crate::cli::pacing::PacingArgs;
 use crate::cli::planning::RequestArgs;
+use crate::cli::refusal::refusal_below_plan;
 use crate::cli::terminal::{output, screen};
 use crate::cli::{Global, beside};
 use crate::cluster::Connector;
 use crate::cluster::facts::table_graph;
 use crate::config::{ConnectionArgs, Journal, Offline};
+use crate::consent::{Question, Risk};
 use crate::ddl::model::Catalog;
 use crate::ddl::{Reason, ServerProfile, Term, parse};
 use crate::engine::commands::calibrate::calibrate;
@@ -25,7 +27,6 @@ use crate::plan::check::{Finding, Verdict};
 use crate::plan::facts::{TableFacts, TableName};
 use crate::plan::script::passes::script;
 use crate::plan::{Analyses, Analyzer, Keeping, Plan, Replacements, Situation, build, keep, note_implicit_definer};
-use crate::reason_code::ReasonCode;
 use crate::run::OpenRun;
 use crate::sql::ServerVersion;
 use crate::{engine, report};
@@ -114,12 +115,25 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
         }
         Format::Sql => output::print(&report::script::planned_script(&shown, &lines))?,
         Format::Json => {
-            output::print_json(&PlanJson { plan: &shown, checks: &findings, run: run.as_ref().map(OpenRun::json) })?;
+            let of_checks =
+                findings.iter().filter(|finding| finding.is_question).filter_map(|finding| finding.question.clone());
+            let of_statements = shown.refused().flat_map(|statement| statement.questions.clone());
+            let questions = of_statements.chain(shown.open_losses()).chain(of_checks).collect();
+            output::print_json(&PlanJson {
+                plan: &shown,
+                questions,
+                checks: &findings,
+                run: run.as_ref().map(OpenRun::json),
+            })?;
         }
     }
     let refused = shown.refused().next().is_some();
-    if let Some(next) = crate::cli::refusal::next_for_script(&shown).filter(|_| args.format == Format::Human) {
-        output::note(&format!("Next: {next}"));
+    if let Some(refusal) = refusal_below_plan(&shown).filter(|_| args.format == Format::Human) {
+        refusal
+            .hints
+            .iter()
+            .chain(&refusal.next.map(|next| format!("Next: {next}")))
+            .for_each(|line| output::note(line));
     }
     match planner::failure(&findings) {
         // What the plan says is the answer; that the cluster is not ready for it either is printed with it.
@@ -129,7 +143,9 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
                 let text = format!("The cluster is not ready for a schema change while run {} is open.", run.run);
                 Failure::new(failure.code, text).next(run.next())
             };
-            return Err(run.map_or(failure.clone(), why));
+            let shown =
+                if args.format == Format::Human { failure.clone().below_its_questions() } else { failure.clone() };
+            return Err(run.filter(|_| failure.questions.is_empty()).map_or(shown, why));
         }
         _ => {}
     }
@@ -144,6 +160,9 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
 struct PlanJson<'a> {
     #[serde(flatten)]
     plan: &'a Plan,
+    /// What `apply` would ask.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    questions: Vec<Question>,
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     checks: &'a [Finding],
     /// The run that is open.
@@ -194,7 +213,11 @@ async fn plan_on_cluster(
     let run = run.ok().flatten();
     if let Some(run) = &run {
         // What the run has done to the nodes must not be put right one by one.
-        for finding in planned.findings.iter_mut().filter(|finding| finding.verdict >= Verdict::Failed) {
+        for finding in planned
+            .findings
+            .iter_mut()
+            .filter(|finding| finding.verdict >= Verdict::Failed && finding.question.is_none())
+        {
             finding.advice = run.end_first_advice();
         }
     }
@@ -234,9 +257,10 @@ fn plan_offline(args: &Args, version: ServerVersion, global: &Global) -> Result<
         catalog = before.clone();
     }
     let (version, home) = (format!("{version}-MariaDB"), Journal::default().database);
+    let consent = args.request.accept.consent();
     let situation = Situation {
         wanted: args.request.method.into(),
-        accepted: &args.request.accept,
+        consent: Some(&consent),
         sizes: &sizes,
         ..Situation::new(&version, &policy, &home)
     };
@@ -250,12 +274,11 @@ fn plan_offline(args: &Args, version: ServerVersion, global: &Global) -> Result<
         if let Some(hazard) = graph.follow(&parse(sql, dialect), sql, dialect)
             && !analysis.data.fresh
         {
-            analysis
-                .notes
-                .push(Reason::new(ReasonCode::ClusterHang, format!("{} {}", hazard.danger(), hazard.remedy())));
+            analysis.notes.push(Reason::of_harm(Risk::ClusterHang, format!("{} {}", hazard.danger(), hazard.remedy())));
         }
     }
     let mut plan = build(analyses, &situation);
+    plan.ask_late_questions();
     warn_in(&mut plan, &before, &lint);
     note_implicit_definer(&mut plan, None);
     plan.store_summaries(files);

@@ -3,17 +3,20 @@
 use super::apply::{RunOptions, Stages};
 use super::restore::{kept_unreadable_failure, last_kept_named, own_request};
 use crate::cli::Global;
+use crate::cli::accept::AcceptArg;
 use crate::cli::gone_nodes::GoneNodes;
 use crate::cli::planning::MethodArg;
-use crate::cli::terminal::consent::Consent;
+use crate::cli::terminal::consent::Yes;
 use crate::cli::terminal::output;
 use crate::cli::terminal::run_view::{Ended, RunFormat, RunView};
 use crate::cluster::Connector;
 use crate::config::{ConnectionArgs, Settings};
+use crate::consent::Consent;
 use crate::ddl::{Kept, moment, purged};
 use crate::engine::commands::keep_dropped::kept;
 use crate::engine::commands::keep_old;
 use crate::engine::planner::Planned;
+use crate::engine::planner::Request;
 use crate::engine::{self, planner};
 use crate::failure::{ExitCode, Failure};
 use crate::migration::Text;
@@ -44,11 +47,10 @@ pub(crate) struct Args {
     /// How statements reach the nodes.
     #[arg(long, value_enum, default_value_t, value_name = "METHOD")]
     method: MethodArg,
-    /// Accept a condition that the plan printed, by its code; may be repeated.
-    #[arg(long, value_name = "CODE", value_delimiter = ',')]
-    accept: Vec<String>,
     #[command(flatten)]
-    consent: Consent,
+    accept: AcceptArg,
+    #[command(flatten)]
+    confirm: Yes,
     /// What to print while it runs.
     #[arg(long, value_enum, default_value_t)]
     format: RunFormat,
@@ -108,11 +110,12 @@ async fn purge(args: &Args, global: &Global, view: &mut RunView) -> Result<Ended
         |(number, (sql, _)): (usize, &(String, Vec<&Kept>))| Text::new(format!("purge {}", number + 1), sql.clone());
     let texts: Vec<Text> = statements.iter().enumerate().map(text).collect();
     let mut request = own_request(&mut settings, texts);
-    (request.wanted, request.accepted) = (args.method.into(), args.accept.clone());
-    let mut planned = planner::plan(&connector, &settings, &request).await?;
+    (request.wanted, request.consent) = (args.method.into(), args.accept.consent());
+    let planned = planner::plan(&connector, &settings, &request).await?;
     // What cannot go today holds up nothing else.
     let mut refused: Vec<String> = planned.plan.refused().map(|statement| statement.source.file.clone()).collect();
     refused.dedup();
+    let mut planned = Some(planned);
     if !refused.is_empty() && refused.len() < request.texts.len() && args.names.is_empty() {
         for (text, (_, of)) in request.texts.iter().zip(&statements).filter(|(text, _)| refused.contains(&text.name)) {
             let names: Vec<String> = of.iter().map(|one| shell_word(&one.was())).collect();
@@ -120,9 +123,9 @@ async fn purge(args: &Args, global: &Global, view: &mut RunView) -> Result<Ended
             output::note(&format!("{}: left for now, see: schema purge --dry-run {next}", text.name));
         }
         request.texts.retain(|text| !refused.contains(&text.name));
-        planned = planner::plan(&connector, &settings, &request).await?;
+        planned = None;
     }
-    carry_out(planned, args, &connector, &settings, global, view).await
+    carry_out(request, planned, args, &connector, &settings, global, view).await
 }
 
 /// Drops the old tables of swaps, and returns a sentence on what was done.
@@ -138,7 +141,7 @@ async fn purge_old_tables(
         return Ok(format!("The old tables of {names} would be dropped. This was a dry run: nothing was changed."));
     }
     let page = format!("The old tables of {names} are dropped. `schema revert` then has to copy the rows back.");
-    args.consent.ask_non_destructive(&page, &connector.cluster_name().await, "Drop them")?;
+    args.confirm.ask_non_destructive(&page, &connector.cluster_name().await, "Drop them")?;
     keep_old::purge(swaps, connector, settings, output::note).await?;
     if swaps.iter().all(|swap| swap.is_gone && !swap.is_swapped_back) {
         return Ok(format!("The old tables of {names} were gone already. What was left of them is removed."));
@@ -159,21 +162,28 @@ async fn purge_leftovers(
     }
     let texts = leftovers.iter().map(|one| Text::new("leftovers", one.drop_statement())).collect();
     let mut request = own_request(settings, texts);
-    (request.wanted, request.accepted) = (args.method.into(), args.accept.clone());
-    let planned = planner::plan(connector, settings, &request).await?;
-    carry_out(planned, args, connector, settings, global, view).await
+    (request.wanted, request.consent) = (args.method.into(), args.accept.consent());
+    carry_out(request, None, args, connector, settings, global, view).await
 }
 
+/// `planned` is the plan of the request, if it has one already.
 async fn carry_out(
-    planned: Planned,
+    request: Request,
+    mut planned: Option<Planned>,
     args: &Args,
     connector: &Connector,
     settings: &Settings,
     global: &Global,
     view: &mut RunView,
 ) -> Result<Ended, Failure> {
-    let options = RunOptions { format: args.format, dry_run: args.dry_run, consent: args.consent, accepts: false };
-    let ending =
-        Stages::new(options, connector, settings, global, view).run_all(planned, settings.pacing.clone()).await?;
+    let options = RunOptions { format: args.format, dry_run: args.dry_run, confirm: args.confirm };
+    let plan = async |consent: &Consent| match planned.take() {
+        None => {
+            planner::plan(connector, settings, &Request { consent: consent.clone(), ..request.clone() }).await.map(Some)
+        }
+        planned => Ok(planned),
+    };
+    let stages = Stages::new(options, connector, settings, global, view);
+    let ending = stages.run_all(request.consent.clone(), settings.pacing.clone(), plan).await?;
     Ok(ending.map_or_else(|| Ended::Idle("This was a dry run: nothing was changed.".to_owned()), Ended::Ran))
 }

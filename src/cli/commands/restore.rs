@@ -2,12 +2,14 @@
 
 use super::apply::{RunOptions, Stages};
 use crate::cli::Global;
+use crate::cli::accept::AcceptArg;
 use crate::cli::gone_nodes::GoneNodes;
-use crate::cli::terminal::consent::Consent;
+use crate::cli::terminal::consent::Yes;
 use crate::cli::terminal::run_view::{RunFormat, RunView};
 use crate::cli::terminal::{output, screen};
 use crate::cluster::{ClusterError, Connector};
 use crate::config::{ConnectionArgs, Settings};
+use crate::consent::Consent;
 use crate::ddl::Kept;
 use crate::engine::commands::keep_dropped::{build_restore_sql, kept};
 use crate::engine::planner::{self, Request};
@@ -35,7 +37,9 @@ pub(crate) struct Args {
     #[arg(long = "as", value_name = "NAME", requires = "name")]
     under: Option<String>,
     #[command(flatten)]
-    consent: Consent,
+    accept: AcceptArg,
+    #[command(flatten)]
+    confirm: Yes,
     /// What to print while it runs.
     #[arg(long, value_enum, default_value_t)]
     format: RunFormat,
@@ -85,10 +89,13 @@ async fn restore(
     let one = last_kept_named(name, &all)?;
     let restoring = build_restore_sql(&connector, one, args.under.as_deref()).await?;
     let request = own_request(&mut settings, vec![Text::new("restore", restoring.sql)]);
-    let planned = planner::plan(&connector, &settings, &request).await?;
-    let options = RunOptions { format: args.format, dry_run: false, consent: args.consent, accepts: false };
-    let ending =
-        Stages::new(options, &connector, &settings, global, view).run_all(planned, settings.pacing.clone()).await?;
+    let plan = async |consent: &Consent| {
+        planner::plan(&connector, &settings, &Request { consent: consent.clone(), ..request.clone() }).await.map(Some)
+    };
+    let options = RunOptions { format: args.format, dry_run: false, confirm: args.confirm };
+    let ending = Stages::new(options, &connector, &settings, global, view)
+        .run_all(args.accept.consent(), settings.pacing.clone(), plan)
+        .await?;
     Ok((ending, restoring.notes))
 }
 

@@ -3,12 +3,15 @@
 use serde_json::json;
 
 use crate::cli::Global;
+use crate::cli::accept::AcceptArg;
 use crate::cli::metrics::MetricsArg;
-use crate::cli::terminal::consent::{Consent, Question, Terminal};
+use crate::cli::terminal::consent::{Confirmation, Terminal, Yes};
 use crate::cli::terminal::detach::{self, Detach};
+use crate::cli::terminal::questions::until_answered;
 use crate::cli::terminal::run_view::{Ended, RunFormat, RunView};
 use crate::cluster::Connector;
 use crate::config::{ConnectionArgs, Settings};
+use crate::consent::Consent;
 use crate::engine::runtime::control::Control;
 use crate::engine::{self, Signals, Takeover, Way};
 use crate::failure::{ExitCode, Failure};
@@ -33,9 +36,8 @@ pub(crate) struct Args {
     end: EndArgs,
     #[command(flatten)]
     window: IgnoreWindow,
-    /// Answer the question at which the run has stopped, by the code that it printed; may be repeated.
-    #[arg(long, value_name = "CODE", value_delimiter = ',')]
-    accept: Vec<String>,
+    #[command(flatten)]
+    accept: AcceptArg,
     #[command(flatten)]
     detach: Detach,
 }
@@ -58,7 +60,7 @@ pub(crate) struct EndArgs {
     #[arg(long = "gone-node", value_name = "NAME")]
     gone_nodes: Vec<String>,
     #[command(flatten)]
-    consent: Consent,
+    confirm: Yes,
     /// What to print while it runs.
     #[arg(long, value_enum, default_value_t)]
     pub(crate) format: RunFormat,
@@ -88,7 +90,7 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     if args.detach.is_due() {
         return crate::cli::block_on(detach::start());
     }
-    end(Way::Forward, &args.end, args.window, &args.accept, global)
+    end(Way::Forward, &args.end, args.window, args.accept.consent(), global)
 }
 
 /// Ends the open run, one way or the other.
@@ -96,7 +98,7 @@ pub(crate) fn end(
     way: Way,
     args: &EndArgs,
     window: IgnoreWindow,
-    answers: &[String],
+    answers: Consent,
     global: &Global,
 ) -> Result<ExitCode, Failure> {
     let metrics = args.metrics.start(global)?;
@@ -144,11 +146,11 @@ async fn take_over(
     way: Way,
     args: &EndArgs,
     window: IgnoreWindow,
-    answers: &[String],
+    answers: Consent,
     global: &Global,
     view: &mut RunView,
 ) -> Result<Ended, Failure> {
-    let (consent, gone) = (args.consent, &args.lost_members());
+    let (confirm, gone) = (args.confirm, &args.lost_members());
     let command = if way == Way::Back { "schema abort" } else { "schema resume" };
     let settings = global.settings_to_change(command, "schema status", &args.connection)?;
     global.recorder.note_upcoming_run(if way == Way::Back { "abort" } else { "resume" }, &settings);
@@ -160,20 +162,25 @@ async fn take_over(
         return Ok(Ended::Idle(text));
     }
     let mut agreed = None;
-    if !consent.yes {
+    if !confirm.yes {
         let Some(left) = engine::remaining(way, gone, &connector, &settings).await? else {
             return Ok(Ended::Idle(NOTHING_OPEN.to_owned()));
         };
         let cluster = connector.cluster_name().await;
-        let question = Question {
+        let open = Vec::from_iter(left.questions.iter().filter(|question| !answers.answers(question)).cloned());
+        let with_advice = |failure: Failure| match way {
+            Way::Forward => failure.asking(open.clone()),
+            Way::Back => failure.again_with("--yes"),
+        };
+        let question = Confirmation {
             page: &|style| report::run::remaining(&left.run, way == Way::Back, &left.statements, style),
             cluster: &cluster,
             destroys: left.destroys.clone(),
-            accepted: left.accepted,
+
             words: if way == Way::Back { "Undo this" } else { "Continue" },
-            option: "--yes",
+            refusal: if way == Way::Back || !open.is_empty() { Some(&with_advice) } else { None },
         };
-        consent.get(&question)?;
+        confirm.get(&question)?;
         agreed = Some(left.run);
     }
     // A run that waits is stopped for `--gone-node` only once the names have proved right.
@@ -187,46 +194,83 @@ async fn take_over(
         return Ok(Ended::Idle(text));
     }
     let mut signals = Signals::listen()?;
-    let terms = Takeover { gone: Some(gone), agreed: agreed.as_deref(), ignore_window: window.ignore_window, answers };
     let watch = view.hang_watch(&connector);
-    let ending = watch.during(engine::take_over(way, terms, &connector, &settings, view, &mut signals)).await?;
+    let attempt = async |answers: &Consent| {
+        let (agreed, answers) = (agreed.as_deref(), answers.clone());
+        let terms = Takeover { gone: Some(gone), agreed, ignore_window: window.ignore_window, answers };
+        engine::take_over(way, terms, &connector, &settings, view, &mut signals).await
+    };
+    let ending = watch.during(until_answered(answers, settings.file.as_deref(), attempt)).await?;
     Ok(match (ending, stopped) {
-        (Some(ending), _) => {
-            Ended::Ran(after_ctrl_c(ending, consent, &connector, &settings, view, &mut signals).await?)
-        }
+        (Some(ending), _) => Ended::Ran(after_stop(ending, confirm, &connector, &settings, view, &mut signals).await?),
         (None, Some((run, _))) => Ended::Idle(format!("Run {run} has ended. Nothing of it is left to undo.")),
         (None, None) => Ended::Idle(NOTHING_OPEN.to_owned()),
     })
 }
 
-/// If Ctrl-C has stopped a copy, asks on the terminal whether to drop it. Returns how the run stands afterwards.
-pub(super) async fn after_ctrl_c(
+/// Asks on the terminal how a run is to go on that has stopped at a question, or by Ctrl-C. Returns how it stands afterwards.
+pub(super) async fn after_stop(
+    mut stopped: Ending,
+    confirm: Yes,
+    connector: &Connector,
+    settings: &Settings,
+    view: &mut RunView,
+    signals: &mut Signals,
+) -> Result<Ending, Failure> {
+    let mut answers = Consent::NONE;
+    while let Some(question) =
+        stopped.question.clone().filter(|it| stopped.outcome == Outcome::Resumable && !answers.answers(it))
+    {
+        let config = settings.file.clone();
+        let ask = move |mut terminal: Terminal| {
+            terminal.ask(&format!("The run has stopped. {question}"), &[*question], config.as_deref())
+        };
+        let Some((run, Some(given))) = ask_about_open_run(ask, connector, settings, signals).await else { break };
+        answers = answers.and(&given);
+        let terms = Takeover { answers: answers.clone(), ..Takeover::of(&run) };
+        let Some(ending) = engine::take_over(Way::Forward, terms, connector, settings, view, signals).await? else {
+            break;
+        };
+        stopped = ending;
+    }
+    after_ctrl_c(stopped, confirm, connector, settings, view, signals).await
+}
+
+/// The id of the open run, and what the person has said. `None` without a terminal, or after a signal.
+async fn ask_about_open_run<T: Send + 'static>(
+    ask: impl FnOnce(Terminal) -> T + Send + 'static,
+    connector: &Connector,
+    settings: &Settings,
+    signals: &mut Signals,
+) -> Option<(String, T)> {
+    let terminal = Terminal::open()?;
+    // Somebody may end this run and begin another one while the person thinks.
+    let open = engine::remaining(Way::Back, &engine::LostMembers::default(), connector, settings).await.ok()??;
+    connector.close_kept_sessions().await;
+    let (answers, answer) = tokio::sync::oneshot::channel();
+    std::thread::spawn(move || answers.send(ask(terminal)).is_ok());
+    tokio::select! {
+        answer = answer => Some((open.run, answer.ok()?)),
+        () = signals.next() => None,
+    }
+}
+
+/// If Ctrl-C has stopped a copy, asks whether to drop it.
+async fn after_ctrl_c(
     stopped: Ending,
-    consent: Consent,
+    confirm: Yes,
     connector: &Connector,
     settings: &Settings,
     view: &mut RunView,
     signals: &mut Signals,
 ) -> Result<Ending, Failure> {
     const DROP_COPY_QUESTION: &str = "\nThe copy has stopped, and `schema resume` can go on with it.\nDrop it instead?";
-    if !stopped.keeps_copy || !signals.is_ctrl_c() || consent.yes {
+    if !stopped.keeps_copy || !signals.is_ctrl_c() || confirm.yes {
         return Ok(stopped);
     }
-    let Some(mut terminal) = Terminal::open() else { return Ok(stopped) };
-    // Somebody may end this run and begin another one while the person thinks.
-    let gone = engine::LostMembers::default();
-    let Ok(Some(open)) = engine::remaining(Way::Back, &gone, connector, settings).await else { return Ok(stopped) };
-    connector.close_kept_sessions().await;
-    let (answers, answer) = tokio::sync::oneshot::channel();
-    std::thread::spawn(move || answers.send(terminal.ask_yes_no(DROP_COPY_QUESTION)));
-    let drops = tokio::select! {
-        answer = answer => answer.unwrap_or(false),
-        () = signals.next() => false,
-    };
-    if !drops {
-        return Ok(stopped);
-    }
-    Ok(match engine::take_over(Way::Back, Takeover::of(&open.run), connector, settings, view, signals).await? {
+    let ask = |mut terminal: Terminal| terminal.ask_yes_no(DROP_COPY_QUESTION);
+    let Some((run, true)) = ask_about_open_run(ask, connector, settings, signals).await else { return Ok(stopped) };
+    Ok(match engine::take_over(Way::Back, Takeover::of(&run), connector, settings, view, signals).await? {
         // The migration has not run, so the command must not end with 0.
         Some(aborted) if aborted.outcome == Outcome::RolledBack => {
             Ending { outcome: Outcome::Undone, text: stopped.text, ..aborted }

@@ -5,21 +5,21 @@ use std::time::Duration;
 use super::apply::{DRY_RUN_MESSAGE, RunArgs, Stages};
 use super::restore::own_request;
 use crate::cli::Global;
+use crate::cli::accept::AcceptArg;
 use crate::cli::planning::MethodArg;
-use crate::cli::terminal::consent::this_command_with;
 use crate::cli::terminal::run_view::{Ended, RunFormat, RunView};
 use crate::cli::terminal::{detach, output};
 use crate::cluster::Connector;
 use crate::cluster::journal::{Journal, RunRow};
 use crate::config::{Settings, parse_duration};
+use crate::consent::{Consent, Question, Risk, Subject};
 use crate::engine;
 use crate::engine::commands::keep_old;
 use crate::engine::commands::revert::{Past, Reverting, revertible};
 use crate::engine::planner::{self, Planned, Request};
 use crate::failure::{ExitCode, Failure};
 use crate::migration::Text;
-use crate::plan::{PARTIAL_REVERT, REVERT_TEXT_NAME, RevertibleSwap, ShadowTable};
-use crate::reason_code::ReasonCode;
+use crate::plan::{REVERT_TEXT_NAME, RevertibleSwap, ShadowTable};
 use crate::report::one_line;
 use crate::run::Ending;
 use crate::sql::without_secrets;
@@ -42,9 +42,8 @@ pub(crate) struct Args {
     /// How statements reach the nodes.
     #[arg(long, value_enum, default_value_t, value_name = "METHOD")]
     method: MethodArg,
-    /// Accept a condition that the plan printed, by its code; may be repeated.
-    #[arg(long, value_name = "CODE", value_delimiter = ',')]
-    accept: Vec<String>,
+    #[command(flatten)]
+    accept: AcceptArg,
     /// How long the row checks of one statement may take, such as 30s.
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = parse_duration)]
     check_timeout: Duration,
@@ -79,20 +78,26 @@ async fn revert(args: &Args, global: &Global, view: &mut RunView) -> Result<Opti
     };
     let past = revertible(&mut journal, wanted.as_deref(), args.database.as_deref()).await;
     journal.close().await;
-    let Some(planned) = plan(&past?, args, &connector, &mut settings).await? else { return Ok(None) };
-    if passes {
-        engine::refuse_early(&planned.plan, &connector, &settings).await?;
-    }
-    let (options, pacing) = (args.run.options(), args.run.pacing(&settings));
-    Stages::new(options, &connector, &settings, global, view).run_all(planned, pacing).await
+    let (past, request) = (past?, own_request(&mut settings, Vec::new()));
+    let plan = async |consent: &Consent| {
+        let request = Request { consent: consent.clone(), ..request.clone() };
+        let planned = plan(&past, args, request, &connector, &settings).await?;
+        if let Some(planned) = planned.as_ref().filter(|_| passes) {
+            engine::refuse_early(&planned.plan, &connector, &settings).await?;
+        }
+        Ok(planned)
+    };
+    let stages = Stages::new(args.run.options(), &connector, &settings, global, view);
+    stages.run_all(args.accept.consent(), args.run.pacing(&settings), plan).await
 }
 
 /// Plans the revert, with a swap back for each old table that is kept. `None` if there is nothing to undo.
 async fn plan(
     past: &Past,
     args: &Args,
+    request: Request,
     connector: &Connector,
-    settings: &mut Settings,
+    settings: &Settings,
 ) -> Result<Option<Planned>, Failure> {
     let may_swap = matches!(args.method, MethodArg::Auto | MethodArg::ShadowTable);
     let mut kept: Vec<RevertibleSwap> = Vec::new();
@@ -116,14 +121,15 @@ async fn plan(
             return Ok(None);
         }
         stays.extend_from_slice(&changed);
-        refuse_partial(&past.row.id, &stays, !revert.sql.is_empty(), args)?;
+        refuse_partial(&past.row.id, &stays, !revert.sql.is_empty(), args, &request.consent)?;
         let request = Request {
             wanted: args.method.into(),
-            accepted: args.accept.clone(),
+
             check_timeout: args.check_timeout,
             swaps_back,
-            keeps_values: !args.accept.iter().any(|code| code == ReasonCode::ValuesChange.as_str()),
-            ..own_request(settings, vec![Text::new(REVERT_TEXT_NAME, revert.text())])
+            keeps_values: true,
+            texts: vec![Text::new(REVERT_TEXT_NAME, revert.text())],
+            ..request.clone()
         };
         let mut planned = planner::plan(connector, settings, &request).await?;
         let tables: Vec<&ShadowTable> = planned.plan.statements.iter().flat_map(|it| it.shadow_tables()).collect();
@@ -157,14 +163,21 @@ fn heading(run: &RunRow, inverses: &[String]) -> String {
 }
 
 /// Refuses a revert after which something `stays`, unless that is accepted.
-fn refuse_partial(run: &str, stays: &[String], has_inverses: bool, args: &Args) -> Result<(), Failure> {
+fn refuse_partial(
+    run: &str,
+    stays: &[String],
+    has_inverses: bool,
+    args: &Args,
+    consent: &Consent,
+) -> Result<(), Failure> {
     let refused = |text: String| stays.iter().cloned().fold(Failure::refused(text), Failure::hint);
     if !has_inverses {
         return Err(refused(format!("No statement of run {run} can be reverted. Nothing was changed.")));
     }
-    if stays.is_empty() || args.run.dry_run || args.accept.iter().any(|code| code == PARTIAL_REVERT) {
+    if stays.is_empty() || args.run.dry_run {
         return Ok(());
     }
-    let next = this_command_with(&format!("--accept {PARTIAL_REVERT}"));
-    Err(refused(format!("Run {run} can be reverted only in part. Nothing was changed.")).next(next))
+    let text = format!("Run {run} can be reverted only in part. Nothing was changed.");
+    let answered = consent.require(Question::new(Risk::PartialRevert, &Subject::named(&[run]), text.clone()));
+    answered.map_err(|question| refused(text).asking(vec![question]))
 }

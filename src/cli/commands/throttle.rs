@@ -7,7 +7,7 @@ use serde_json::json;
 use super::pause::{NOTHING_RUNS, send_requests_to_run};
 use crate::cli::Global;
 use crate::cli::pacing::percent;
-use crate::cli::terminal::consent::Consent;
+use crate::cli::terminal::consent::Yes;
 use crate::cli::terminal::output;
 use crate::config::{ConnectionArgs, parse_duration};
 use crate::failure::{ExitCode, Failure};
@@ -30,7 +30,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     max_replica_lag: Option<Duration>,
     #[command(flatten)]
-    consent: Consent,
+    confirm: Yes,
     #[command(flatten)]
     connection: ConnectionArgs,
 }

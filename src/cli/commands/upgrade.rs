@@ -6,14 +6,17 @@ use clap::Subcommand;
 
 use super::resume::{Gone, IgnoreWindow, release_waiting_run};
 use crate::cli::Global;
+use crate::cli::accept::AcceptArg;
 use crate::cli::metrics::MetricsArg;
 use crate::cli::pacing::{self, PacingArgs};
-use crate::cli::terminal::consent::{Consent, Terminal};
+use crate::cli::terminal::consent::{Terminal, Yes};
 use crate::cli::terminal::detach::{self, Detach};
 use crate::cli::terminal::output::{self, Format, print, print_json};
+use crate::cli::terminal::questions::until_answered;
 use crate::cli::terminal::run_view::{RunFormat, RunView};
 use crate::cli::terminal::screen;
 use crate::config::ConnectionArgs;
+use crate::consent::Consent;
 use crate::engine::open_run;
 use crate::engine::upgrade::{Options, UpgradeStatus, Upgrader, status};
 use crate::failure::{ExitCode, Failure};
@@ -67,9 +70,8 @@ struct Destination {
     /// Restart or reboot this node alone, and install nothing.
     #[arg(long, value_name = "NODE", conflicts_with_all = ["to", "rollback", "provider"])]
     only: Option<String>,
-    /// Take responsibility for a check that refuses; repeat it for several.
-    #[arg(long, value_name = "CODE")]
-    accept: Vec<String>,
+    #[command(flatten)]
+    accept: AcceptArg,
     #[command(flatten)]
     pacing: PacingArgs,
 }
@@ -93,7 +95,7 @@ struct RunArgs {
     #[arg(long, value_enum, default_value_t)]
     format: RunFormat,
     #[command(flatten)]
-    consent: Consent,
+    confirm: Yes,
     #[command(flatten)]
     connection: ConnectionArgs,
 }
@@ -122,9 +124,8 @@ struct Run {
 /// Goes on with an upgrade that is paused, or stopped half-way.
 #[derive(Debug, clap::Args)]
 struct Resume {
-    /// Take responsibility for what has stopped the run; its message names the code.
-    #[arg(long, value_name = "CODE")]
-    accept: Vec<String>,
+    #[command(flatten)]
+    accept: AcceptArg,
     #[command(flatten)]
     window: IgnoreWindow,
     #[command(flatten)]
@@ -149,9 +150,11 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
                 detach::start().await
             }
             Action::Run(Run { destination, run }) => {
-                upgrade(Some(destination), run, IgnoreWindow::default(), Vec::new(), global).await
+                upgrade(Some(destination), run, IgnoreWindow::default(), Consent::NONE, global).await
             }
-            Action::Resume(Resume { run, window, accept }) => upgrade(None, run, window, accept, global).await,
+            Action::Resume(Resume { run, window, accept }) => {
+                upgrade(None, run, window, accept.consent(), global).await
+            }
             Action::Status(status) => show_status(status, global).await,
         }
     })
@@ -194,7 +197,7 @@ async fn upgrade(
     destination: Option<Destination>,
     args: RunArgs,
     window: IgnoreWindow,
-    accept: Vec<String>,
+    accept: Consent,
     global: &Global,
 ) -> Result<ExitCode, Failure> {
     let metrics = args.metrics.start(global)?;
@@ -214,20 +217,24 @@ async fn upgrade(
         {
             return Ok(text);
         }
-        let upgrader = Upgrader::new(&settings, connector)?;
         match destination {
             Some(destination) => {
                 let agree = |plan: &UpgradePlan, findings: &[Finding], cluster: &str| {
                     let page = format!("{}{}", human(plan), pacing::render_findings(findings, screen::of_stderr()));
-                    args.consent.ask_non_destructive(&page, cluster, "Begin this")
+                    args.confirm.ask_non_destructive(&page, cluster, "Begin this")
                 };
-                upgrader.run(&destination.added_to(options), &mut view, agree).await
+                let options = destination.added_to(options);
+                let attempt = async |accept: &Consent| {
+                    let options = Options { accept: accept.clone(), ..options.clone() };
+                    Upgrader::new(&settings, connector.clone())?.run(&options, &mut view, agree).await
+                };
+                until_answered(options.accept.clone(), settings.file.as_deref(), attempt).await
             }
             None => {
                 let agree = |run: &str, cluster: &str| {
-                    args.consent.ask_non_destructive(run, cluster, "Go on with this upgrade")
+                    args.confirm.ask_non_destructive(run, cluster, "Go on with this upgrade")
                 };
-                upgrader.resume(&Options { accept, ..options }, &mut view, agree).await
+                Upgrader::new(&settings, connector)?.resume(&Options { accept, ..options }, &mut view, agree).await
             }
         }
     }
@@ -268,7 +275,7 @@ impl Destination {
             provider: self.provider,
             reboot: self.reboot,
             only: self.only,
-            accept: self.accept,
+            accept: self.accept.consent(),
             pacing: self.pacing.applied_over(options.pacing.clone()),
             ..options
         }

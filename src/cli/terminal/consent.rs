@@ -1,4 +1,4 @@
-//! The one question that a command asks before it changes something. Every such command asks it here.
+//! The confirmation that a command asks for before it changes something, and the terminal on which it asks.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, Write};
@@ -11,33 +11,32 @@ use crate::text::shell_word;
 
 /// `--yes`.
 #[derive(Clone, Copy, Debug, Default, clap::Args)]
-pub(crate) struct Consent {
-    /// Answer yes to the command's question, also where it destroys data.
+pub(crate) struct Yes {
+    /// Confirm the command, also where it destroys data. It answers no other question.
     #[arg(long, short)]
     pub(crate) yes: bool,
 }
 
 /// What a person has to agree to.
-pub(crate) struct Question<'a> {
+pub(crate) struct Confirmation<'a> {
     /// What will be done, for a terminal of that look.
     pub(crate) page: &'a dyn Fn(Style) -> String,
     /// The cluster, in words.
     pub(crate) cluster: &'a str,
     /// The data that will be lost, a sentence each.
     pub(crate) destroys: Vec<String>,
-    /// A person has accepted that already, with `--accept data-loss` or when the run began.
-    pub(crate) accepted: bool,
+
     /// The question without its end: "Run this".
     pub(crate) words: &'a str,
-    /// The option that gives the word where there is no terminal.
-    pub(crate) option: &'a str,
+    /// How to accept the loss where there is no terminal. `None` if it is accepted already.
+    pub(crate) refusal: Option<&'a dyn Fn(Failure) -> Failure>,
 }
 
-impl Consent {
+impl Yes {
     /// Asks whether to do something that destroys no data. `words` is the question without its end.
     pub(crate) fn ask_non_destructive(self, page: &str, cluster: &str, words: &str) -> Result<(), Failure> {
         let page = &|_| page.to_owned();
-        self.get(&Question { page, cluster, destroys: Vec::new(), accepted: false, words, option: "--yes" })
+        self.get(&Confirmation { page, cluster, destroys: Vec::new(), words, refusal: None })
     }
 
     /// Asks on the terminal, also where standard input is a pipe. Without a terminal the command goes on, unless it would
@@ -45,7 +44,7 @@ impl Consent {
     ///
     /// # Errors
     /// When the answer is no, or when data would be lost and no prompt is possible (exit 3).
-    pub(crate) fn get(self, question: &Question<'_>) -> Result<(), Failure> {
+    pub(crate) fn get(self, question: &Confirmation<'_>) -> Result<(), Failure> {
         if self.yes {
             return Ok(());
         }
@@ -57,11 +56,13 @@ impl Consent {
                     Err(Failure::refused("You did not say yes. Nothing was changed."))
                 }
             }
-            None if question.destroys.is_empty() || question.accepted => Ok(()),
             None => {
+                let Some(with_advice) = question.refusal.filter(|_| !question.destroys.is_empty()) else {
+                    return Ok(());
+                };
                 let text = "This destroys data, and there is no terminal to ask on. Nothing was changed.";
                 let losses = question.destroys.iter().map(|loss| printable(loss).into_owned());
-                Err(losses.fold(Failure::refused(text), Failure::hint).next(this_command_with(question.option)))
+                Err(with_advice(losses.fold(Failure::refused(text), Failure::hint)))
             }
         }
     }
@@ -105,7 +106,7 @@ impl Terminal {
         (!in_background).then_some(Self(terminal))
     }
 
-    fn confirms(&mut self, question: &Question<'_>) -> bool {
+    fn confirms(&mut self, question: &Confirmation<'_>) -> bool {
         let style = screen::of_terminal(&self.0);
         let (shown, cluster) = ((question.page)(style), one_line(question.cluster));
         if question.destroys.is_empty() {

@@ -12,9 +12,9 @@ use super::option_file::{self, ClientOptions};
 use super::read::read_settings;
 use super::settings::{Journal, Node, Settings, Timeouts, Tls, TlsMode, Upgrade};
 use super::{Address, ConfigError, ConnectionArgs, Environment, Login, PasswordSource, units};
+use crate::consent::{Risk, SiteQuestion};
 use crate::lint::LintConfig;
 use crate::migration::{Framework, Selection};
-use crate::plan::check::site_answers::SiteQuestion;
 use crate::plan::{AfterDrainTimeout, Policy, Strategy, VerifyRows};
 use crate::run::pacing::{Pacing, Window};
 use crate::stored::forbidden_today;
@@ -372,10 +372,13 @@ impl Source<'_> {
             };
             forbid.push(*way);
         }
-        let (accept, codes) = (policy.accept.as_deref().unwrap_or_default(), SiteQuestion::ALL.map(SiteQuestion::code));
-        if let Some(word) = accept.iter().find(|word| !codes.contains(&word.get_ref().as_str())) {
-            let why = format!("`accept` takes {}, not `{}`", codes.join(", "), word.get_ref());
-            return Err(self.error(word.span(), why));
+        let mut accept = Vec::new();
+        for word in policy.accept.iter().flatten() {
+            let Some(site) = Risk::parse(word.get_ref()).and_then(SiteQuestion::of) else {
+                let codes = Vec::from_iter(SiteQuestion::ALL.iter().map(|site| site.risk.code())).join(", ");
+                return Err(self.error(word.span(), format!("`accept` takes {codes}, not `{}`", word.get_ref())));
+            };
+            accept.push(site.risk);
         }
         let unless_zero = |time: Duration| (!time.is_zero()).then_some(time);
         Ok(Policy {
@@ -394,7 +397,7 @@ impl Source<'_> {
             min_serving: policy.min_serving.unwrap_or(default.min_serving),
             forbid,
             verify_rows,
-            accept: accept.iter().map(|word| word.get_ref().clone()).collect(),
+            accept,
             confirm_delete_all: policy.confirm_delete_all.unwrap_or(default.confirm_delete_all),
             confirm_large_write_set: policy.confirm_large_write_set.unwrap_or(default.confirm_large_write_set),
             keep_dropped: unless_zero(self.duration("keep_dropped", policy.keep_dropped.as_ref(), Duration::ZERO)?),

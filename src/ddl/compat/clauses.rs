@@ -1,10 +1,11 @@
 //! What clauses say that the tables before and after do not, and what they say alone.
 
 use super::sides::{Sides, UNTIL_ALL_CHANGED};
+use crate::consent::Risk;
 use crate::ddl::Flow::{Conditional, Differs, Lost, Ok};
 use crate::ddl::ast::{Operation, PartitionMethod, PartitionOp, PartitionValues};
 use crate::ddl::model::Table;
-use crate::reason_code::{self, ReasonCode};
+use crate::reason_code::ReasonCode;
 use crate::sql::{Dialect, ServerVersion, TokenKind, tokens};
 
 /// Clauses whose effect on rows is not seen by holding two tables against each other.
@@ -40,7 +41,7 @@ pub(super) fn judge_beyond_table_diff(
                 if ranges && !catch_all {
                     sides.restrict_flows(Conditional, Ok);
                     sides.add_condition(
-                        "rows-in-partitions",
+                        Risk::RowsInPartitions,
                         format!("Nothing writes a row that no partition takes, {UNTIL_ALL_CHANGED}."),
                     );
                 }
@@ -75,7 +76,7 @@ fn judge_rows_without_partition(sides: &mut Sides, before: Option<&Table>) {
     if !every_row {
         sides.restrict_flows(Ok, Conditional);
         sides.add_condition(
-            "rows-in-partitions",
+            Risk::RowsInPartitions,
             format!(
                 "Nothing writes a row that the old partitions do not take, {UNTIL_ALL_CHANGED}: unchanged nodes are lost on it."
             ),
@@ -94,7 +95,7 @@ fn judge_partition_op(sides: &mut Sides, operation: &PartitionOp, before: Option
             });
             if !hashed && partitions.iter().any(|one| one.values.is_some()) {
                 sides.restrict_flows(Ok, Conditional);
-                sides.add_condition("new-partition-unused", format!("Nothing writes a row that only the new partition takes, {UNTIL_ALL_CHANGED}: unchanged nodes are lost on it."));
+                sides.add_condition(Risk::NewPartitionUnused, format!("Nothing writes a row that only the new partition takes, {UNTIL_ALL_CHANGED}: unchanged nodes are lost on it."));
             }
         }
         PartitionOp::Coalesce(_)
@@ -108,7 +109,7 @@ fn judge_partition_op(sides: &mut Sides, operation: &PartitionOp, before: Option
             if partitions.iter().any(|one| one.values.is_some()) {
                 sides.restrict_flows(Conditional, Conditional);
                 sides.add_condition(
-                    "rows-in-partitions",
+                    Risk::RowsInPartitions,
                     format!(
                         "Nothing writes a row that the old or the new partitions do not take, {UNTIL_ALL_CHANGED}."
                     ),
@@ -142,7 +143,7 @@ pub(super) fn judge_without_table(sides: &mut Sides, operations: &[&Operation], 
             Operation::DropPrimaryKey { .. } => {
                 sides.restrict_flows(Ok, Conditional);
                 sides.add_condition(
-                    "no-duplicates",
+                    Risk::NoDuplicates,
                     format!("Nothing writes a duplicate of the primary key, {UNTIL_ALL_CHANGED}."),
                 );
                 require_single_writer(sides);
@@ -150,7 +151,7 @@ pub(super) fn judge_without_table(sides: &mut Sides, operations: &[&Operation], 
             Operation::DropKey { name, .. } => {
                 sides.restrict_flows(Ok, Conditional);
                 sides.add_condition(
-                    "no-duplicates",
+                    Risk::NoDuplicates,
                     format!(
                         "If key `{}` is unique, nothing writes a duplicate of it, {UNTIL_ALL_CHANGED}; the table is not known.",
                         name.value
@@ -161,13 +162,13 @@ pub(super) fn judge_without_table(sides: &mut Sides, operations: &[&Operation], 
             Operation::AddCheck(_) => {
                 sides.restrict_flows(Conditional, Ok);
                 sides.add_condition(
-                    "rows-satisfy-check",
+                    Risk::RowsSatisfyCheck,
                     format!("Every row satisfies the check, {UNTIL_ALL_CHANGED}."),
                 );
             }
             Operation::RenameColumn { from, to, .. } => {
                 sides.add_condition(
-                    reason_code::RENAMED_COLUMN_UNUSED,
+                    Risk::RenamedColumnUnused,
                     format!("Nothing names `{}` or `{}`, {UNTIL_ALL_CHANGED}.", from.value, to.value),
                 );
             }
@@ -200,14 +201,14 @@ pub(super) fn judge_without_table(sides: &mut Sides, operations: &[&Operation], 
 
 fn require_no_duplicates(sides: &mut Sides) {
     sides.restrict_flows(Conditional, Ok);
-    sides.add_condition("no-duplicates", format!("Nothing writes a duplicate of the new key, {UNTIL_ALL_CHANGED}."));
+    sides.add_condition(Risk::NoDuplicates, format!("Nothing writes a duplicate of the new key, {UNTIL_ALL_CHANGED}."));
     require_single_writer(sides);
 }
 
 /// A unique key that comes or goes may change the places of others, by which conflicts are noticed.
 fn require_single_writer(sides: &mut Sides) {
     sides.add_condition(
-        "single-writer",
+        Risk::SingleWriter,
         format!("Only one node is written to, {UNTIL_ALL_CHANGED}: conflicting writes on changed and unchanged nodes may not be noticed."),
     );
 }
@@ -237,7 +238,7 @@ fn judge_add_without_table(sides: &mut Sides, column: &crate::ddl::ast::ColumnDe
         }
     } else {
         sides.add_condition(
-            reason_code::NEW_COLUMN_UNUSED,
+            Risk::NewColumnUnused,
             format!(
                 "Nothing writes `{}`, {UNTIL_ALL_CHANGED}: rows that reach unchanged nodes lose it.",
                 column.name.value

@@ -3,58 +3,58 @@
 use super::column_types::{self, Limit, Values};
 use super::sides::{Sides, UNTIL_ALL_CHANGED};
 use super::{guard, keys};
+use crate::consent::Risk;
 use crate::ddl::Flow;
 use crate::ddl::Flow::{Conditional, Differs, Lost, Ok};
 use crate::ddl::ast::{BaseType, GeneratedKind};
 use crate::ddl::model::{Column, ColumnType, Table};
 use crate::ddl::profile::ServerProfile;
 use crate::quirk::Quirk;
-use crate::reason_code;
 use crate::sql::quote_name as quote;
 
 /// What each limit asks for: rows from unchanged nodes, rows from changed ones, the condition's code and text.
 /// `{name}`, `{old}` and `{new}` stand for the column and its types.
-const LIMITS: &[(Limit, Flow, Flow, &str, &str)] = &[
+const LIMITS: &[(Limit, Flow, Flow, Risk, &str)] = &[
     (
         Limit::Old,
         Ok,
         Conditional,
-        "values-fit-old-type",
+        Risk::ValuesFitOldType,
         "Nothing writes a value to `{name}` that {old} cannot hold: unchanged nodes would cut it silently.",
     ),
     (
         Limit::New,
         Conditional,
         Ok,
-        "values-fit-new-type",
+        Risk::ValuesFitNewType,
         "Nothing writes a value to `{name}` that {new} cannot hold: changed nodes would cut it silently, and the change fails on the next node.",
     ),
     (
         Limit::Sign,
         Conditional,
         Conditional,
-        "values-in-both-ranges",
+        Risk::ValuesInBothRanges,
         "Nothing writes a value to `{name}` that only one of {old} and {new} can hold, or that is negative under one of them.",
     ),
     (
         Limit::OldMembers,
         Ok,
         Conditional,
-        "new-member-unused",
+        Risk::NewMemberUnused,
         "Nothing writes a new member to `{name}`: unchanged nodes do not know it.",
     ),
     (
         Limit::NewMembers,
         Conditional,
         Ok,
-        "removed-member-unused",
+        Risk::RemovedMemberUnused,
         "Nothing writes a member to `{name}` that goes: changed nodes do not know it, and the change fails on the next node.",
     ),
     (
         Limit::Ascii,
         Conditional,
         Conditional,
-        "ascii-only",
+        Risk::AsciiOnly,
         "Nothing writes other characters than ASCII to `{name}`: their bytes cross as they are, and mean something else in the other character set.",
     ),
 ];
@@ -64,7 +64,7 @@ pub(super) fn compare(sides: &mut Sides, old: &Column, new: &Column, profile: &S
     let name = &new.name;
     if !old.name.eq_ignore_ascii_case(name) {
         sides.add_condition(
-            reason_code::RENAMED_COLUMN_UNUSED,
+            Risk::RenamedColumnUnused,
             format!(
                 "Each node knows one of the names `{}` and `{name}` only, so nothing names the column, {UNTIL_ALL_CHANGED}.",
                 old.name
@@ -80,18 +80,18 @@ pub(super) fn compare(sides: &mut Sides, old: &Column, new: &Column, profile: &S
         let text = format!(
             "Nothing writes NULL to `{name}`, {UNTIL_ALL_CHANGED}: a changed node keeps another value, and the change fails on the next node."
         );
-        sides.add_guarded_condition("no-nulls", text, guard::null_guards(old, new));
+        sides.add_guarded_condition(Risk::NoNulls, text, guard::null_guards(old, new));
     } else if !old.nullable && new.nullable {
         sides.restrict_flows(Ok, Conditional);
         let text = format!(
             "Nothing writes NULL to `{name}`, {UNTIL_ALL_CHANGED}: unchanged nodes keep another value instead."
         );
-        sides.add_guarded_condition("no-nulls", text, guard::null_guards(old, new));
+        sides.add_guarded_condition(Risk::NoNulls, text, guard::null_guards(old, new));
     }
     if new.auto_increment && !old.auto_increment {
         sides.restrict_flows(Conditional, Ok);
         sides.add_condition(
-            "no-zeros",
+            Risk::NoZeros,
             format!("No row holds 0 in `{name}`: it would be numbered by each node for itself."),
         );
     }
@@ -127,7 +127,7 @@ fn judge_generated(sides: &mut Sides, old: &Column, new: &Column, profile: &Serv
                 );
             } else if !same {
                 sides.add_condition(
-                    "generated-column-unused",
+                    Risk::GeneratedColumnUnused,
                     format!("Nothing reads `{}`, {UNTIL_ALL_CHANGED}: nodes compute it differently.", new.name),
                 );
             }
@@ -187,7 +187,7 @@ fn reads_alike(old: &Column, new: &Column) -> bool {
 
 fn require_column_unused(sides: &mut Sides, new: &Column) {
     sides.add_condition(
-        "generated-column-unused",
+        Risk::GeneratedColumnUnused,
         format!("Nothing reads or writes `{}`, {UNTIL_ALL_CHANGED}: it is computed on one side only.", new.name),
     );
 }
@@ -222,7 +222,7 @@ fn require_conversion_window(sides: &mut Sides, profile: &ServerProfile) {
         sides.window = true;
         let text = "slave_type_conversions is set to ALL_NON_LOSSY,ALL_LOSSY on all nodes while the change rolls, and restored \
                     afterwards; without it rows are refused and nodes are lost.";
-        sides.add_guarded_condition(crate::reason_code::CONVERSION_WINDOW, text, Some(Vec::new()));
+        sides.add_guarded_condition(Risk::ConversionWindow, text, Some(Vec::new()));
     }
 }
 
@@ -250,7 +250,7 @@ fn require_values_within_limits(
             .replace("{old}", &old.data_type.to_string())
             .replace("{new}", &new.data_type.to_string());
         sides.add_guarded_condition(
-            code,
+            *code,
             format!("{text} This holds {UNTIL_ALL_CHANGED}."),
             guard::limit_guards(*limit, old, new),
         );

@@ -10,6 +10,7 @@ use super::preparation::Preparation;
 use super::rejected_writes::{Rejection, Writes};
 use super::render::{qualified, type_of};
 use super::signal::refusal;
+use crate::consent::Risk;
 use crate::ddl::ast::{BaseType, Body, KeyType, Operation, Statement};
 use crate::ddl::model::{Applied, Check, Column, ColumnDefault, ColumnType, Table};
 use crate::server_error;
@@ -405,7 +406,7 @@ impl Guard {
         match self {
             Self::Refuse { fault: Fault::NotAscii(column), .. } => {
                 let text = format!("a write of other characters than ASCII to `{column}` (error 1366)");
-                vec![Rejection { promise: Some("ascii-only"), ..Rejection::new(Writes::Any, text) }]
+                vec![Rejection { promise: Some(Risk::AsciiOnly), ..Rejection::new(Writes::Any, text) }]
             }
             Self::Refuse { .. } => {
                 let text = "a write of a value that fits only one schema, also with IGNORE or without strict mode";

@@ -4,6 +4,7 @@
 use super::rejected_writes::{Rejection, Writes};
 use super::render::{qualified, type_of};
 use super::signal::refusal;
+use crate::consent::Risk;
 use crate::ddl::ast::ReferentialAction;
 use crate::ddl::handler::Handler;
 use crate::ddl::model::{Column, ColumnId, ForeignKey, Key, KeyPart, Table};
@@ -437,7 +438,7 @@ impl ParentGuard {
         let parent = &self.parent.1;
         let of_parent = |writes, text: String| Rejection {
             parent: Some(self.parent.clone()),
-            promise: Some("parents-unchanged"),
+            promise: Some(Risk::ParentsUnchanged),
             ..Rejection::new(writes, text)
         };
         let orphan = format!("a write of a row without a parent in `{parent}`, also with IGNORE (error 1452)");

@@ -8,6 +8,7 @@ use super::column_types::{self, Values};
 use super::guard::Guard;
 use super::guard_tables::{self, KeyGuard};
 use super::sides::{Sides, UNTIL_ALL_CHANGED};
+use crate::consent::Risk;
 use crate::ddl::Flow::{Conditional, Ok};
 use crate::ddl::ast::BaseType;
 use crate::ddl::model::{Column, ForeignKey, Key, Table};
@@ -30,14 +31,14 @@ pub(super) fn compare(sides: &mut Sides, before: &Table, after: &Table) {
             key.name
         );
         sides.add_guarded_condition(
-            "no-duplicates",
+            Risk::NoDuplicates,
             text,
             guard_tables::uniqueness_guard(key, before, after).map(|key| vec![Guard::Key(key)]),
         );
     }
     for key in gone.filter(|key| !is_uniqueness_implied(key, before, after)) {
         sides.restrict_flows(Ok, Conditional);
-        sides.add_condition("no-duplicates", format!("Nothing writes a duplicate of key `{}`, {UNTIL_ALL_CHANGED}: a changed node accepts it, and the unchanged ones are lost.", key.name));
+        sides.add_condition(Risk::NoDuplicates, format!("Nothing writes a duplicate of key `{}`, {UNTIL_ALL_CHANGED}: a changed node accepts it, and the unchanged ones are lost.", key.name));
     }
     judge_certification(sides, before, after);
 }
@@ -113,7 +114,7 @@ fn require_single_writer(sides: &mut Sides, what: &str, which: &str, guard: Opti
         "Only one node is written to, {UNTIL_ALL_CHANGED}: changed and unchanged nodes certify {what} differently, so transactions of both \
          {which} do not notice each other, and a node may be lost."
     );
-    sides.add_guarded_condition("single-writer", text, guard.map(|key| vec![Guard::Key(key)]));
+    sides.add_guarded_condition(Risk::SingleWriter, text, guard.map(|key| vec![Guard::Key(key)]));
 }
 
 /// Whether a value has the same bytes in a key before and after.
@@ -159,7 +160,7 @@ pub(super) fn compare_foreign(sides: &mut Sides, before: &Table, after: &Table) 
                 "Nothing deletes a row of `{}` or changes its key, {UNTIL_ALL_CHANGED}: foreign key `{}` changes rows only on nodes that have it.",
                 key.parent_table, key.name
             );
-            sides.add_guarded_condition("parents-unchanged", text, guard());
+            sides.add_guarded_condition(Risk::ParentsUnchanged, text, guard());
         }
         let (flows, who) = if added { ((Conditional, Ok), "an unchanged") } else { ((Ok, Conditional), "a changed") };
         sides.restrict_flows(flows.0, flows.1);
@@ -167,6 +168,6 @@ pub(super) fn compare_foreign(sides: &mut Sides, before: &Table, after: &Table) 
             "Nothing writes a row without a parent in `{}`, {UNTIL_ALL_CHANGED}: {who} node accepts it, and the others are lost.",
             key.parent_table
         );
-        sides.add_guarded_condition("no-orphans", text, guard());
+        sides.add_guarded_condition(Risk::NoOrphans, text, guard());
     }
 }

@@ -37,6 +37,7 @@ use super::ast::{Body, CreateSource, Kind, Operation, Statement};
 use super::model::{Applied, Table};
 use super::profile::ServerProfile;
 use super::{Compatibility, Flow, KEPT_PREFIX, Reason};
+use crate::consent::Risk;
 use column_types::Limit;
 use render::qualified;
 use sides::Sides;
@@ -58,7 +59,7 @@ pub struct Rolling {
     /// The valid statements that these guards reject.
     pub rejections: Vec<Rejection>,
     /// The codes of the conditions that only the application can keep.
-    pub promises: Vec<String>,
+    pub promises: Vec<Risk>,
 }
 
 /// A temporary `slave_type_conversions` on all nodes.

@@ -1,23 +1,23 @@
 //! Servers that no test has met. What is known of them comes from their manual.
 
 use super::sides::Sides;
+use crate::consent::Risk;
 use crate::ddl::Flow;
 use crate::ddl::profile::ServerProfile;
 use crate::quirk::Quirk;
-use crate::reason_code::{RENAMED_COLUMN_UNUSED, UNTESTED_VERSION};
 
 /// A roll under conditions rests on how rows cross between two definitions, and that was only seen on older servers.
 pub(super) fn judge(sides: &mut Sides, profile: &ServerProfile) {
     if !profile.version.is_untested() || sides.conditions.is_empty() {
         return;
     }
-    let renames = sides.conditions.iter().any(|condition| condition.code == RENAMED_COLUMN_UNUSED);
+    let renames = sides.conditions.iter().any(|condition| condition.risk() == Some(Risk::RenamedColumnUnused));
     if renames && profile.full_row_metadata && Quirk::AppliersMatchNames.is_in(profile.version) {
         let text = "With binlog_row_metadata=FULL this server finds columns by name, so the values of a renamed one would not arrive.";
         return sides.forbid_rolling(Flow::Lost, Flow::Lost, "columns-by-name", text);
     }
     let text = "Rows cross between the two definitions as they do on 11.8. That was not tested on this version.";
-    sides.add_condition(UNTESTED_VERSION, text);
+    sides.add_condition(Risk::UntestedVersion, text);
 }
 
 #[cfg(test)]
@@ -49,7 +49,8 @@ mod tests {
             ("14.2.1", "NO_LOG", "ADD INDEX (id, a)", Verdict::Safe, false),
         ] {
             let (rolling, _) = after(version, metadata, clause);
-            let seen = (rolling.compatibility.verdict, rolling.promises.iter().any(|code| code == "untested-version"));
+            let seen =
+                (rolling.compatibility.verdict, rolling.promises.contains(&crate::consent::Risk::UntestedVersion));
             assert_eq!(seen, (verdict, asks), "{version}: {clause}");
         }
     }

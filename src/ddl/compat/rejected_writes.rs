@@ -1,5 +1,6 @@
 //! Statements that are valid before a change and after it, and that fail while guards are there.
 
+use crate::consent::Risk;
 /// Which statements of clients are meant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Writes {
@@ -31,8 +32,8 @@ pub struct Rejection {
     pub writes: Writes,
     /// The same in words, with the error that they get.
     pub text: String,
-    /// The code of the condition that the guard keeps, where whoever accepts it promises to send no such statement.
-    pub promise: Option<&'static str>,
+    /// The condition that the guard keeps, where whoever accepts it promises to send no such statement.
+    pub promise: Option<Risk>,
     /// The application's recent queries that are such statements.
     pub seen: Vec<String>,
 }

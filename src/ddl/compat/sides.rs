@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::column_types::Limit;
 use super::guard::Guard;
+use crate::consent::Risk;
 use crate::ddl::{Compatibility, Condition, Flow, Reason, Verdict};
 
 /// The directions of rows while a change rolls, and everything that limits them.
@@ -22,7 +23,7 @@ pub(super) struct Sides {
     /// What keeps conditions without anybody's promise.
     pub(super) guards: Vec<Guard>,
     /// The codes of the conditions that only the application can keep.
-    pub(super) promises: BTreeSet<String>,
+    pub(super) promises: BTreeSet<Risk>,
 }
 
 impl Sides {
@@ -47,12 +48,12 @@ impl Sides {
     }
 
     /// A condition that only the application can keep.
-    pub(super) fn add_condition(&mut self, code: &str, text: impl Into<String>) {
-        self.add_guarded_condition(code, text, None);
+    pub(super) fn add_condition(&mut self, risk: Risk, text: impl Into<String>) {
+        self.add_guarded_condition(risk, text, None);
     }
 
     /// A condition that these guards keep; `None` where there are none for it. One without any is kept by the run itself.
-    pub(super) fn add_guarded_condition(&mut self, code: &str, text: impl Into<String>, guards: Option<Vec<Guard>>) {
+    pub(super) fn add_guarded_condition(&mut self, risk: Risk, text: impl Into<String>, guards: Option<Vec<Guard>>) {
         match guards {
             Some(guards) => {
                 for guard in guards {
@@ -62,12 +63,12 @@ impl Sides {
                 }
             }
             None => {
-                self.promises.insert(code.to_owned());
+                self.promises.insert(risk);
             }
         }
         let text = text.into();
-        if self.seen.insert(format!("{code}\0{text}")) {
-            self.conditions.push(Condition { code: code.to_owned(), text });
+        if self.seen.insert(format!("{risk}\0{text}")) {
+            self.conditions.push(Condition::new(risk, text));
         }
     }
 

@@ -6,6 +6,7 @@
 use super::guard::Guard;
 use super::sides::{Sides, UNTIL_ALL_CHANGED};
 use super::{columns, guard, keys};
+use crate::consent::Risk;
 use crate::ddl::Flow::{Conditional, Differs, Lost, Ok};
 use crate::ddl::KEPT_PREFIX;
 use crate::ddl::ast::GeneratedKind;
@@ -13,7 +14,7 @@ use crate::ddl::model::{Column, ColumnDefault, Table, Visibility};
 use crate::ddl::profile::ServerProfile;
 use crate::ddl::time_zone::is_computed_in_zone;
 use crate::quirk::Quirk;
-use crate::reason_code::{self, ReasonCode};
+use crate::reason_code::ReasonCode;
 use crate::sql::Function;
 
 /// Holds two forms of a table against each other.
@@ -32,7 +33,11 @@ pub(super) fn compare(sides: &mut Sides, before: &Table, after: &Table, profile:
     if converts_behind_a_fence(before, after) {
         sides.restrict_flows(Conditional, Conditional);
         let text = format!("The application does not write to {} {UNTIL_ALL_CHANGED}.", before.name);
-        return sides.add_guarded_condition("no-writes", text, Some(vec![Guard::Fence { table: before.name.clone() }]));
+        return sides.add_guarded_condition(
+            Risk::NoWrites,
+            text,
+            Some(vec![Guard::Fence { table: before.name.clone() }]),
+        );
     }
     if !before.is_innodb() || !after.is_innodb() {
         sides.forbid_rolling(Differs, Differs, "not-innodb", "Only InnoDB's rows are replicated.");
@@ -133,7 +138,7 @@ fn judge_columns_by_position(sides: &mut Sides, before: &Table, after: &Table, p
         // No client names a column that was dropped before.
         if !old.name.starts_with(KEPT_PREFIX) {
             sides.add_condition(
-                reason_code::DROPPED_COLUMN_UNUSED,
+                Risk::DroppedColumnUnused,
                 format!(
                     "Nothing reads or writes `{}`, {UNTIL_ALL_CHANGED}: rows from changed nodes come without it.",
                     old.name
@@ -250,7 +255,7 @@ fn judge_added_column(sides: &mut Sides, before: &Table, new: &Column, profile: 
         return;
     }
     let text = format!("Nothing writes `{}`, {UNTIL_ALL_CHANGED}: rows that reach unchanged nodes lose it.", new.name);
-    sides.add_guarded_condition(reason_code::NEW_COLUMN_UNUSED, text, guard::unused_column_guards(new));
+    sides.add_guarded_condition(Risk::NewColumnUnused, text, guard::unused_column_guards(new));
 }
 
 fn judge_checks(sides: &mut Sides, before: &Table, after: &Table, profile: &ServerProfile) {
@@ -268,7 +273,7 @@ fn judge_checks(sides: &mut Sides, before: &Table, after: &Table, profile: &Serv
             check.name
         );
         sides.add_guarded_condition(
-            "rows-satisfy-check",
+            Risk::RowsSatisfyCheck,
             text,
             guard::check_constraint_guards(check, before, after, profile.settings.dialect),
         );
@@ -278,7 +283,7 @@ fn judge_checks(sides: &mut Sides, before: &Table, after: &Table, profile: &Serv
     if periods(before) != periods(after) {
         sides.restrict_flows(Conditional, Ok);
         sides.add_condition(
-            "rows-satisfy-check",
+            Risk::RowsSatisfyCheck,
             format!("In every row the period begins before it ends, {UNTIL_ALL_CHANGED}."),
         );
     }

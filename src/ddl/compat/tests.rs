@@ -62,7 +62,10 @@ fn guarded(clauses: &str) -> (Vec<String>, Vec<String>) {
     let statement = parse(&sql, profile.settings.dialect);
     let applied = catalog.apply(&statement, &sql, None);
     let found = rolling(&statement, &sql, &applied, &profile);
-    (found.guards.iter().map(|guard| guard.pieces("h")[0].sql.clone()).collect(), found.promises)
+    (
+        found.guards.iter().map(|guard| guard.pieces("h")[0].sql.clone()).collect(),
+        found.promises.iter().map(ToString::to_string).collect(),
+    )
 }
 
 #[test]

@@ -165,6 +165,7 @@ impl Client {
             kind,
             database,
             may_replay,
+            answers: self.answers.current.clone(),
             dialect: self.dialect,
             backend: Arc::clone(&self.backend),
         }

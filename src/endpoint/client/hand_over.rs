@@ -65,6 +65,7 @@ impl Client {
             expects_rollback: !self.backend.lock().await.status().autocommit,
             was_too_large,
             sql,
+            answers: self.answers.current.clone(),
             needs_own_session,
             dialect: self.dialect,
             backend: Arc::clone(&self.backend),

@@ -1,6 +1,7 @@
 //! One client, from its login to its end: the state of its session, and which file serves which of its commands.
 
 mod announce;
+mod answers;
 mod commit;
 mod early_commits;
 mod fences;
@@ -73,6 +74,7 @@ struct Client {
     transaction: Transaction,
     writes: Writes,
     announcements: Announcements,
+    answers: answers::Answers,
     /// The default database, empty without one. `None` after a statement that may have changed it.
     database: Option<String>,
     /// A statement has run that may have created a temporary table.
@@ -126,6 +128,7 @@ pub(super) async fn serve(wire: Wire, shared: EndpointState) -> io::Result<()> {
         transaction: Transaction::default(),
         writes: Writes::default(),
         announcements: Announcements::default(),
+        answers: answers::Answers::default(),
         database: Some(database),
         may_have_temporary_tables: !column(2).is_empty(),
         locks: None,

@@ -40,6 +40,10 @@ impl Client {
         let message = &self.prepared.with_types(message);
         let PreparedText { text, database } = self.prepared.numbered(&message.payload).unwrap_or_default();
         let mut number = message.next_number();
+        match self.answers.read(&text, self.dialect) {
+            Ok(answers) => self.answers.current = answers.concat(),
+            Err(refusal) => return self.refuse_request(&text, *refusal, message).await,
+        }
         let Some(reply) = self.run_prepared(message, &text, database, &mut number).await? else {
             return self.relay_statement(message).await;
         };

@@ -24,6 +24,10 @@ impl Client {
         if let Some(refusal) = self.refuse_one_node_comment(&text) {
             return self.wire.send(&refusal.renumbered_packets(&mut message.next_number())).await;
         }
+        let mut answers = match self.answers.read(&text, self.dialect) {
+            Ok(answers) => answers.into_iter(),
+            Err(refusal) => return self.refuse_request(&text, *refusal, message).await,
+        };
         let several = self.backend.lock().await.agreed.several;
         let script = sql::split(&text, &self.dialect);
         let looks_back =
@@ -97,6 +101,7 @@ impl Client {
         }
         let count = parts.len();
         for (at, (part, asked)) in parts.iter().enumerate() {
+            self.answers.current = answers.next().unwrap_or_default();
             let executed = self.executed_by(asked).await?;
             let expected = self.describe_write(part.text, asked, if part.is_utf8() { &[] } else { part.bytes }).await?;
             let mut reply = match self.reply_if_done_before(expected.as_ref()).await? {

@@ -15,6 +15,7 @@ use crate::plan::is_unreplicated;
 use crate::report::run::one_line;
 use crate::server_error;
 use crate::sql::{has_one_node_comment, hex_text, quote_name, without_secrets, without_strings};
+use crate::wire::Message;
 
 pub(super) const LOAD_DATA_NOT_ALONE: &str = "LOAD DATA LOCAL stands in one command with a schema change or a large change of rows. Nothing was run. Send it alone.";
 
@@ -56,6 +57,12 @@ impl Client {
         Some(reply)
     }
 
+    /// Answers a request with an error, before any of it has run.
+    pub(super) async fn refuse_request(&mut self, text: &str, refusal: Reply, request: &Message) -> io::Result<()> {
+        self.note_outcome(text, &[], &refusal).await?;
+        self.wire.send(&refusal.renumbered_packets(&mut request.next_number())).await
+    }
+
     /// The error for a procedure or a block whose DDL could hang the cluster.
     pub(super) async fn objection_to_ddl(&self, text: &str, asked: &Intent) -> Option<Reply> {
         const UNDER_LOCK: &str = "It stands under LOCK TABLES, where it cannot be planned.";
@@ -72,6 +79,7 @@ impl Client {
             expects_rollback: true,
             was_too_large: false,
             sql,
+            answers: self.answers.current.clone(),
             needs_own_session: self.locks.is_some().then_some(UNDER_LOCK),
             dialect: self.dialect,
             backend,

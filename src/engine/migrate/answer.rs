@@ -1,6 +1,7 @@
 //! Gets the answer to a question while the tool waits: from the person at the terminal, or through the journal from
 //! `schema answer` on any host.
 
+use std::path::Path;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -8,11 +9,13 @@ use serde_json::json;
 use tokio::sync::oneshot;
 
 use super::Migration;
-use super::question::Question;
+use super::question::Inquiry;
+use super::refusal::{self, ClientError};
 use crate::cluster::Connector;
 use crate::cluster::journal::Journal;
 use crate::cluster::lease::Holder;
 use crate::config::Settings;
+use crate::endpoint::Endpoint;
 use crate::engine::Signals;
 use crate::engine::runtime::notify::{News, message, send};
 use crate::engine::runtime::reporter::{Listener, report_without_run};
@@ -28,7 +31,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The body of the journal entry that asks a question.
 #[derive(Serialize, Deserialize)]
 struct StoredQuestion {
-    question: Question,
+    question: Inquiry,
     /// The name under which the answer is stored.
     answer_at: String,
 }
@@ -48,17 +51,17 @@ pub enum Asking {
     /// Nobody: a question is a refusal.
     #[default]
     Nobody,
-    /// The person at the terminal. The function blocks.
-    Terminal(fn(&Question) -> bool),
+    /// The person at the terminal. The function blocks, and may store an answer about the site in this configuration file.
+    Terminal(fn(&Inquiry, Option<&Path>) -> bool),
     /// The question is written to the journal, and waits this long for somebody to run `schema answer`.
     Journal(Duration),
 }
 
 impl Migration<'_> {
-    /// Asks the question, and returns whether its conditions were accepted. A signal counts as no.
+    /// Asks, and returns whether the answer is yes. A signal counts as no.
     pub(super) async fn is_accepted(
         &mut self,
-        question: &Question,
+        inquiry: &Inquiry,
         sink: &mut dyn Listener,
         signals: &mut Signals,
     ) -> bool {
@@ -67,11 +70,12 @@ impl Migration<'_> {
                 Asking::Nobody => false,
                 Asking::Terminal(ask) => {
                     // On a thread of its own, so that the endpoint keeps the tool's sessions alive.
-                    let ((answer, answered), question) = (oneshot::channel(), question.clone());
-                    std::thread::spawn(move || answer.send(ask(&question)));
+                    let ((answer, answered), inquiry) = (oneshot::channel(), inquiry.clone());
+                    let config = self.settings.file.clone();
+                    std::thread::spawn(move || answer.send(ask(&inquiry, config.as_deref())));
                     answered.await.unwrap_or(false)
                 }
-                Asking::Journal(limit) => self.wait_for_answer(question, limit, sink).await,
+                Asking::Journal(limit) => self.wait_for_answer(inquiry, limit, sink).await,
             }
         };
         tokio::select! {
@@ -80,17 +84,35 @@ impl Migration<'_> {
         }
     }
 
-    async fn wait_for_answer(&mut self, question: &Question, limit: Duration, sink: &mut dyn Listener) -> bool {
+    /// Refuses a statement unless each of its questions gets a yes.
+    pub(super) async fn require(
+        &mut self,
+        inquiry: &Inquiry,
+        endpoint: &Endpoint,
+        sink: &mut dyn Listener,
+        signals: &mut Signals,
+    ) -> Result<(), ClientError> {
+        if inquiry.questions.is_empty()
+            || !self.terms.has_answered(inquiry) && self.is_accepted(inquiry, sink, signals).await
+        {
+            self.terms.accept(inquiry);
+            return Ok(());
+        }
+        let message = format!("This change needs your answer, and was not run: `{}`.", inquiry.statement);
+        Err(refusal::unanswered_error(message, inquiry, self.terms.next(&inquiry.questions, &endpoint.seen())))
+    }
+
+    async fn wait_for_answer(&mut self, inquiry: &Inquiry, limit: Duration, sink: &mut dyn Listener) -> bool {
         let Some(command) = &mut self.command else { return false };
         command.questions += 1;
         let name = format!("{}?{}", command.writer.run(), command.questions);
-        let stored = StoredQuestion { question: question.clone(), answer_at: name.clone() };
+        let stored = StoredQuestion { question: inquiry.clone(), answer_at: name.clone() };
         if let Err(error) = command.writer.write("question", &json!(stored)).await {
             tracing::warn!("The question could not be asked. {error}");
             return false;
         }
-        let next = question.answer_command();
-        let text = format!("A statement waits for an answer: {question}\nNext: {next}");
+        let next = inquiry.answer_command();
+        let text = format!("A statement waits for an answer: {inquiry}\nNext: {next}");
         let mut notice = message(News::Waiting, &command.progress, &text);
         notice["next"] = next.into();
         send(&self.settings.notify, &notice);
@@ -122,7 +144,7 @@ impl Migration<'_> {
 
 /// A question for which a running `schema migrate` awaits an answer.
 pub struct OpenQuestion {
-    pub question: Question,
+    pub inquiry: Inquiry,
     name: String,
     journal: Journal,
 }
@@ -140,9 +162,9 @@ impl OpenQuestion {
             return Ok(None);
         }
         let stored = journal.last_entry(id).await?.and_then(|entry| StoredQuestion::deserialize(entry.body).ok());
-        let Some(StoredQuestion { question, answer_at: name }) = stored else { return Ok(None) };
+        let Some(StoredQuestion { question: inquiry, answer_at: name }) = stored else { return Ok(None) };
         let is_open = journal.last_entry(&name).await?.is_none();
-        Ok(is_open.then_some(Self { question, name, journal }))
+        Ok(is_open.then_some(Self { inquiry, name, journal }))
     }
 
     /// Stores the answer in the journal.

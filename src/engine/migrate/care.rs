@@ -1,19 +1,19 @@
 //! Gives each statement of the tool the care that [`Sources`](super::sources::Sources) asks for: the questions before it, and the
 //! entries in the journal.
 
-use super::question::{Question, statement_id};
+use super::question::{Inquiry, StatementName};
 use super::record::Entry;
-use super::refusal::{self, ClientError};
+use super::refusal::ClientError;
 use super::sources::{Care, fingerprint_store};
 use super::tool_session::ToolSession;
 use super::{Ended, Migration};
 use crate::cluster::journal::Journal;
+use crate::consent::{Question, Risk};
 use crate::endpoint::{Announced, Announcement, Change, Endpoint, Reply, Turn, digest};
 use crate::engine::Signals;
 use crate::engine::runtime::reporter::Listener;
 use crate::failure::Failure;
 use crate::plan::past::{Sent, SentKind};
-use crate::plan::{KEEP_CLIENT_VALUES, RECOMPUTE_VALUES};
 use crate::sql::Dialect;
 
 /// A schema change, as the ledger of sources keeps it.
@@ -100,34 +100,16 @@ impl Migration<'_> {
         sink: &mut dyn Listener,
         signals: &mut Signals,
     ) -> Result<Reply, ClientError> {
-        let (dialect, sent) = (statement.dialect, sent_statement(statement).await);
+        let (dialect, answers) = (statement.dialect, statement.answers.clone());
+        let sent = sent_statement(statement).await;
         let (sql, database, digest) = (sent.sql.clone(), sent.database.clone(), sent.digest.clone());
         let care = self.examine(sent, dialect).await?;
-        let id = statement_id(database.as_deref().unwrap_or_default(), &sql, dialect);
-        self.ask_about((&sql, database.as_deref()), &id, &care, endpoint, sink, signals).await?;
+        let name = StatementName::new(database.as_deref().unwrap_or_default(), &sql, dialect, &answers);
+        self.require(&self.terms.inquire(&name, &care.risks), endpoint, sink, signals).await?;
         let mut reply = care.reply();
         self.note_care(care, dialect).await;
         reply.wants_to_see_rows = self.sources.fill_of(&digest).is_some();
         Ok(reply)
-    }
-
-    /// Refuses a statement unless the conditions of its care are accepted, by `--accept` or by a person.
-    pub(super) async fn ask_about(
-        &mut self,
-        (sql, database): (&str, Option<&str>),
-        id: &str,
-        care: &Care,
-        endpoint: &Endpoint,
-        sink: &mut dyn Listener,
-        signals: &mut Signals,
-    ) -> Result<(), ClientError> {
-        let question = self.terms.question_on(id, sql, care);
-        if !question.conditions.is_empty() && !self.is_accepted(&question, sink, signals).await {
-            let retry = self.terms.next([&question], &endpoint.seen());
-            return Err(refusal::unanswered_error(&question, retry, sql, database));
-        }
-        self.terms.accepted.extend(question.answers());
-        Ok(())
     }
 
     pub(super) async fn examine(&mut self, sent: Sent, dialect: Dialect) -> Result<Care, Failure> {
@@ -151,21 +133,14 @@ impl Migration<'_> {
     /// Asks whether rows keep the values that clients have stored, where a fill computes others. `found` lists such rows.
     pub(super) async fn ask_to_keep_values(
         &mut self,
-        mut question: Question,
+        name: &StatementName<'_>,
         found: &str,
+        endpoint: &Endpoint,
         sink: &mut dyn Listener,
         signals: &mut Signals,
     ) -> Result<(), ClientError> {
-        question.add(
-            KEEP_CLIENT_VALUES,
-            format!("{found}\nIf they keep their values, what the source says of them is lost."),
-        );
-        if self.terms.accepts_all(&question) || !self.is_accepted(&question, sink, signals).await {
-            let answers = [KEEP_CLIENT_VALUES, RECOMPUTE_VALUES].map(|code| format!("{code}@{}", question.id));
-            return Err(refusal::either_answer_error(&question, answers));
-        }
-        self.terms.accepted.extend(question.answers());
-        Ok(())
+        let question = Question::new(Risk::KeepClientValues, &name.subject(), found).or(Risk::RecomputeValues);
+        self.require(&Inquiry::new(&name.id, name.sql, vec![question]), endpoint, sink, signals).await
     }
 
     /// Reads the fingerprints that an unfinished start has left.

@@ -2,7 +2,7 @@
 
 use super::care::sent_schema_change;
 use super::empty_tables::strike_losses_of_empty_tables;
-use super::question::{Question, statement_id};
+use super::question::{Inquiry, StatementName};
 use super::record::Entry;
 use super::refusal::{self, ClientError, ErrorSource, RefusalKind};
 use super::resent::Resent;
@@ -11,6 +11,7 @@ use super::sources::Care;
 use super::statement_plan::{plan_alone, request_for, warnings_of};
 use super::tool_session::{ClientAccount, ToolSession, broken_session_failure, optimize_table_reply};
 use super::{Migration, unreplicated_names, without_run};
+use crate::consent::{Question, Risk};
 use crate::ddl::Reason;
 use crate::ddl::ast::Kind;
 use crate::endpoint::run_once::{Answer, Stop, Verdict};
@@ -23,7 +24,6 @@ use crate::engine::planner::{self, Planned, Request};
 use crate::engine::runtime::reporter::{Listener, report_without_run};
 use crate::event::Event;
 use crate::failure::Failure;
-use crate::ordering::CLUSTER_HANG;
 use crate::plan::check::Finding;
 use crate::plan::{LateWatch, Method, NewNames, NewTables, Plan, PlannedStatement, WITHOUT_FOREIGN_KEY_CHECKS};
 use crate::reason_code::ReasonCode;
@@ -91,13 +91,13 @@ impl Migration<'_> {
         if let Verdict::Done(_) = resent.verdict {
             return Ok(skip_completed_statement(&resent, sink));
         }
-        let (id, sent) = (statement_id(home, sql, change.dialect), sent_schema_change(change, &session));
+        let (name, sent) = (StatementName::of(change, home), sent_schema_change(change, &session));
         let own = self.own_sessions(endpoint).await;
         self.sources.set_aside(own);
         let mut care = self.examine(sent.clone(), change.dialect).await?;
         loop {
             let may_be_overtaken =
-                care.may_be_overtaken() && self.terms.question_on(&id, sql, &care).conditions.is_empty();
+                care.may_be_overtaken() && self.terms.inquire(&name, &care.risks).questions.is_empty();
             let missing_index = care.missing_index_hint();
             let mut ran = self.plan_and_run((change, &session), &resent, care, endpoint, sink, signals).await;
             if let Some(error) = ran.as_mut().err().filter(|error| error.code == server_error::DUP_ENTRY) {
@@ -113,11 +113,11 @@ impl Migration<'_> {
                 _ => return ran,
             };
             if let Some(found) = &values_differ {
-                self.ask_to_keep_values(Question::about(&id, sql), found, sink, signals).await?;
+                self.ask_to_keep_values(&name, found, endpoint, sink, signals).await?;
             }
             // A write that came after the first look may have stopped the run. The user is then asked, as if it had come earlier.
             care = self.examine(sent.clone(), change.dialect).await?;
-            if values_differ.is_none() && self.terms.question_on(&id, sql, &care).conditions.is_empty() {
+            if values_differ.is_none() && self.terms.inquire(&name, &care.risks).questions.is_empty() {
                 return ran;
             }
         }
@@ -133,8 +133,8 @@ impl Migration<'_> {
         signals: &mut Signals,
     ) -> Result<Reply, ClientError> {
         let sql = change.sql.as_str();
-        let (id, mut in_doubt) =
-            (statement_id(session.default_database(), sql, change.dialect), resent.doubtful_repetition());
+        let (name, mut in_doubt) =
+            (StatementName::of(change, session.default_database()), resent.doubtful_repetition());
         // A statement that an earlier attempt has run needs a full plan: if the server would now refuse it, it is skipped.
         if resent.verdict == Verdict::New
             && care.needs_nothing()
@@ -146,11 +146,13 @@ impl Migration<'_> {
         // The server adds a key that some rows break only if it does not look at them.
         let mut text = sql.to_owned();
         if care.meets_orphans {
-            self.ask_about((sql, session.database.as_deref()), &id, &care, endpoint, sink, signals).await?;
+            self.require(&self.terms.inquire(&name, &care.risks), endpoint, sink, signals).await?;
             text = format!("{WITHOUT_FOREIGN_KEY_CHECKS}{sql}");
         }
         let Planned { plan, findings, profile, .. } = loop {
-            let planned = self.plan_with(endpoint, session, (&text, &id), &care.watches, None).await?;
+            let planned = self
+                .plan_with(endpoint, session, &StatementName { sql: &text, ..name.clone() }, &care.watches, None)
+                .await?;
             if let Some(rejected) = refusal::rejected_by_server(&planned.plan) {
                 if resent.verdict != Verdict::New {
                     return Ok(skip_completed_statement(resent, sink));
@@ -159,7 +161,7 @@ impl Migration<'_> {
                     Some(ErrorSource::Server(text)) => {
                         // A statement takes its locks before it fails.
                         let request = speller::Request::of_migration(&text, &rejected.source);
-                        return Ok(self.send_without_run(request, &planned.plan, change, endpoint).await?);
+                        return Ok(self.send_without_run(request, &name, change, endpoint).await?);
                     }
                     Some(ErrorSource::Nobody(number)) => return Err(refusal::server_style_error(rejected, number)),
                     None => {}
@@ -180,34 +182,35 @@ impl Migration<'_> {
             let mut shown = planned.plan.shown();
             strike_losses_of_empty_tables(self.connector, &mut shown, |_| false).await;
             self.locks.check().await;
-            let unfenced = self.locks.why_not_fenced(change.backend.lock().await.thread());
-            let question = Question::of(&id, sql, &shown, self.settings, unfenced);
-            let is_strict = session.is_strict().unwrap_or_else(|| planned.profile.is_strict());
-            let refused = || refusal::refused_plan_error(&shown, sql, session.database.as_deref(), is_strict);
-            let mut question = question.ok_or_else(refused)?;
-            self.terms.add_conditions(&mut question, &care);
-            if question.conditions.is_empty() {
-                break planned;
+            let mut risks = care.risks.clone();
+            if let Some(why) = self.locks.why_not_fenced(change.backend.lock().await.thread()) {
+                let cause = "The session has locked tables, and other writers cannot be kept out during this change.";
+                risks.push((Risk::LockReleased, format!("{cause} {why}")));
             }
-            // Everything was already accepted and the statement is still refused, so do not ask again.
-            if self.terms.accepts_all(&question) {
+            let is_strict = session.is_strict().unwrap_or_else(|| planned.profile.is_strict());
+            let refused = || refusal::refused_plan_error(&shown, sql, is_strict);
+            let mut inquiry =
+                Inquiry::of_plan(&name, &shown, &risks, &self.terms, self.settings).ok_or_else(refused)?;
+            if inquiry.questions.is_empty() {
+                let Some(failure) = planner::failure(&planned.findings) else { break planned };
+                if failure.questions.is_empty() {
+                    return Err(failure.into());
+                }
+                // These are about the site or the cluster, and keep their ids.
+                inquiry.questions = failure.questions;
+            }
+            if self.terms.has_answered(&inquiry) {
                 return Err(refused());
             }
-            if !self.is_accepted(&question, sink, signals).await {
-                let retry = self.terms.next([&question], &endpoint.seen());
-                let mut error = refusal::unanswered_error(&question, retry, sql, session.database.as_deref());
+            // The cluster may have changed while the person thought, so the statement is planned anew after a yes.
+            if let Err(mut error) = self.require(&inquiry, endpoint, sink, signals).await {
                 if change.needs_own_session.is_none() {
                     error.apply_command =
-                        refusal::apply_command(&question, &session.script(&text), session.database.as_deref());
+                        refusal::apply_command(&inquiry, &session.script(&text), session.database.as_deref());
                 }
                 return Err(error);
             }
-            // The cluster may have changed while the person thought, so the statement is planned anew.
-            self.terms.accepted.extend(question.answers());
         };
-        if let Some(failure) = planner::failure(&findings) {
-            return Err(failure.into());
-        }
         self.warn(&plan, &findings, sink);
         self.note_care(care, change.dialect).await;
         let changes_nothing = plan.passes.is_empty();
@@ -219,7 +222,7 @@ impl Migration<'_> {
             // The plan has no pass, but the client expects the server's answer.
             let source = plan.statements.last().map(|statement| &statement.source);
             let request = speller::Request { sql, source, is_own: false, former_writers: &[] };
-            self.send_without_run(request, &plan, change, endpoint).await?
+            self.send_without_run(request, &name, change, endpoint).await?
         } else {
             let request = ToolRequest { fingerprints: self.sources.fingerprints.clone(), ..ToolRequest::default() };
             self.run(plan, change, endpoint, request, sink, signals).await?
@@ -240,12 +243,13 @@ impl Migration<'_> {
     async fn send_without_run(
         &self,
         request: speller::Request<'_>,
-        plan: &Plan,
+        name: &StatementName<'_>,
         change: &Change,
         endpoint: &Endpoint,
     ) -> Result<Reply, Failure> {
-        let mut speller = without_run::speller(self.settings, plan);
-        without_run::send(&mut speller, self.connector, endpoint, change, request).await?
+        let mut speller = speller::Speller::new(&self.settings.journal.database);
+        let may_hang = |cause| self.terms.consent.require(Question::new(Risk::ClusterHang, &name.subject(), cause));
+        without_run::send(&mut speller, self.connector, endpoint, change, request, &may_hang).await?
     }
 
     /// Tracks a successful schema change, for skipping repeats and for knowing which tables are new. Passes `reply` through.
@@ -276,29 +280,18 @@ impl Migration<'_> {
         all
     }
 
-    /// Plans one statement with the consents given for it.
-    pub(super) async fn plan(
-        &mut self,
-        endpoint: &Endpoint,
-        session: &ToolSession,
-        sql: &str,
-        id: &str,
-    ) -> Result<Planned, Failure> {
-        self.plan_with(endpoint, session, (sql, id), &[], None).await
-    }
-
-    /// The same after earlier statements of the tool, which need `watches` before this one, or have `made` what it fills.
+    /// Plans one statement with the answers given for it. Earlier ones may need `watches` before it, or have `made` what it fills.
     pub(super) async fn plan_with(
         &mut self,
         endpoint: &Endpoint,
         session: &ToolSession,
-        (sql, id): (&str, &str),
+        name: &StatementName<'_>,
         watches: &[LateWatch],
         made: Option<NewNames>,
     ) -> Result<Planned, Failure> {
         let (aside, late_watches) = (self.own_sessions(endpoint).await, watches.to_vec());
-        let request = Request { aside, late_watches, made, ..request_for(session, sql) };
-        plan_alone(self.connector, self.settings, &self.terms, &mut self.carried, id, request).await
+        let request = Request { aside, late_watches, made, ..request_for(session, name.sql, name.answers) };
+        plan_alone(self.connector, self.settings, &self.terms, &mut self.carried, name, request).await
     }
 
     pub(super) async fn run(
@@ -351,7 +344,7 @@ impl Migration<'_> {
             }
             None if ending.outcome.is_final()
                 && ending.outcome != Outcome::Done
-                && ending.text.contains(CLUSTER_HANG) =>
+                && ending.question.as_ref().is_some_and(|question| question.risk == Risk::ClusterHang) =>
             {
                 Err(objection.unwrap_or_else(|| refusal::incomplete_run_error(ending, change.of_rows)))
             }

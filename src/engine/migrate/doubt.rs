@@ -3,18 +3,16 @@
 
 use super::Migration;
 use super::early_commit::describe_stranded;
-use super::question::{Question, Terms};
+use super::question::{Inquiry, Terms};
 use super::record::Entry;
 use super::refusal::{self, ClientError};
 use super::rows_left;
 use crate::cluster::Connector;
+use crate::consent::{Question, Risk, Subject};
 use crate::endpoint::run_once::{Answer, Doubt};
 use crate::endpoint::{Endpoint, Overwrite, Repetition};
 use crate::engine::Signals;
 use crate::engine::runtime::reporter::Listener;
-use crate::plan::files::pending::{PASS_OVER, RUN_AGAIN};
-use crate::report::run::one_line;
-use crate::sql::without_secrets;
 
 fn explain_doubt(doubt: Doubt) -> &'static str {
     match doubt {
@@ -78,37 +76,31 @@ pub(super) async fn is_confirmed_by_rows(connector: &Connector, endpoint: &Endpo
 }
 
 /// The question whether to rerun a statement that an earlier attempt has sent. Yes runs it again.
-pub(super) fn question(repetition: &Repetition, endpoint: &Endpoint) -> Question {
-    Question {
-        id: endpoint.run_once().doubt_id(&repetition.database, repetition.place),
-        statement: one_line(&without_secrets(&repetition.sql)),
-        conditions: vec![(RUN_AGAIN.to_owned(), explain_doubt(repetition.doubt).to_owned())],
-    }
+pub(super) fn question(repetition: &Repetition, endpoint: &Endpoint) -> Inquiry {
+    let id = endpoint.run_once().doubt_id(&repetition.database, repetition.place);
+    run_or_skip(&id, &repetition.sql, explain_doubt(repetition.doubt))
+}
+
+fn run_or_skip(id: &str, sql: &str, cause: &str) -> Inquiry {
+    Inquiry::new(id, sql, vec![Question::new(Risk::RunAgain, &Subject::with_id(id), cause).or(Risk::PassOver)])
 }
 
 /// The question whether to run a statement on stranded rows. Yes runs it.
-pub(super) fn overwrite_question(Overwrite { sql, stranded }: &Overwrite) -> Question {
+pub(super) fn overwrite_question(Overwrite { sql, stranded }: &Overwrite) -> Inquiry {
     let why = "They were committed in chunks, in a transaction that the tool did not commit. This statement would change those rows again.";
-    Question {
-        id: stranded.id.clone(),
-        statement: one_line(&without_secrets(sql)),
-        conditions: vec![(RUN_AGAIN.to_owned(), format!("{} {why}", describe_stranded(stranded)))],
-    }
+    run_or_skip(&stranded.id, sql, &format!("{} {why}", describe_stranded(stranded)))
 }
 
 impl Terms {
-    /// The answer that `--accept` gives to the question about a repetition.
-    pub(super) fn answer_to(&self, question: &Question) -> Option<Answer> {
-        self.for_one(&question.id).chain(self.for_all()).find_map(|code| match code {
-            RUN_AGAIN => Some(Answer::RunAgain),
-            PASS_OVER => Some(Answer::PassOver),
-            _ => None,
-        })
+    /// The answer that the user has given to the question about a repetition.
+    pub(super) fn answer_to(&self, inquiry: &Inquiry) -> Option<Answer> {
+        let choice = self.consent.choice([Risk::RunAgain, Risk::PassOver], &Subject::with_id(&inquiry.id))?;
+        Some(if choice == Risk::RunAgain { Answer::RunAgain } else { Answer::PassOver })
     }
 }
 
 impl Migration<'_> {
-    /// Decides whether a repeated statement is skipped or rerun, by `--accept` or by asking. Without an answer it is refused.
+    /// Decides whether a repeated statement is skipped or rerun, by an earlier answer or by asking. Without an answer it is refused.
     pub(super) async fn decide_skip_or_rerun(
         &mut self,
         repetition: &Repetition,
@@ -134,13 +126,12 @@ impl Migration<'_> {
         if skips_rows && !Box::pin(rows_left::are_unchanged(self.connector, endpoint, repetition)).await {
             likely = None;
         }
-        let accept = |code: &str| format!("{code}@{}", question.id);
-        let next = likely.map(|answer| accept(if answer == Answer::RunAgain { RUN_AGAIN } else { PASS_OVER }));
-        let next = next.map(|answer| self.terms.command_line_accepting(&[answer], &endpoint.seen()));
-        let why = "This statement may have run already";
-        let mut error = refusal::in_doubt_error(why, &question, [accept(RUN_AGAIN), accept(PASS_OVER)], next);
+        let subject = Subject::with_id(&question.id);
+        let retry = |risk| self.terms.next(&[Question::new(risk, &subject, "")], &endpoint.seen());
+        let next = likely.map(|answer| retry(if answer == Answer::RunAgain { Risk::RunAgain } else { Risk::PassOver }));
+        let mut error = refusal::in_doubt_error("This statement may have run already", &question, next);
         // It is too late for `--forget`, which would also forget what this start has run.
-        let run_again = self.terms.again(&endpoint.seen(), &format!(" --accept {}", accept(RUN_AGAIN)));
+        let run_again = (!self.is_service()).then(|| retry(Risk::RunAgain));
         if let Some(command) = run_again.filter(|_| *doubt == Doubt::SchemaChanged) {
             error.failure.hints.push("`--forget` at the first start after a restore avoids this question.".to_owned());
             error.failure.hints.push(format!("If you have restored the database, go on with: {command}"));
@@ -156,16 +147,14 @@ impl Migration<'_> {
         signals: &mut Signals,
     ) -> Result<Answer, ClientError> {
         let question = overwrite_question(overwrite);
-        self.ask_skip_or_run(&question, sink, signals).await.ok_or_else(|| {
-            let answers = [RUN_AGAIN, PASS_OVER].map(|code| format!("{code}@{}", question.id));
-            refusal::in_doubt_error("This statement may change rows twice", &question, answers, None)
-        })
+        let answer = self.ask_skip_or_run(&question, sink, signals).await;
+        answer.ok_or_else(|| refusal::in_doubt_error("This statement may change rows twice", &question, None))
     }
 
-    /// The answer of `--accept`, or of a person. Without one, the refusal is journalled.
+    /// The answer of the command line, or of a person. Without one, the refusal is journalled.
     async fn ask_skip_or_run(
         &mut self,
-        question: &Question,
+        question: &Inquiry,
         sink: &mut dyn Listener,
         signals: &mut Signals,
     ) -> Option<Answer> {

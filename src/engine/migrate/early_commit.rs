@@ -160,9 +160,10 @@ impl Migration<'_> {
             self.inexact_resets.push(early.target.to_string());
         }
         let database = Some(early.target.database.clone()).filter(|name| !name.is_empty());
-        let accepted = self.terms.for_all().map(ToOwned::to_owned).collect();
-        let request =
-            Request { accepted, ..Request::new(vec![Text::new(Text::OF_A_TOOL, reset.script.clone())], database) };
+        let request = Request {
+            consent: self.terms.consent.clone(),
+            ..Request::new(vec![Text::new(Text::OF_A_TOOL, reset.script.clone())], database)
+        };
         let of_tool = ToolRequest { fill: Some(fill), fingerprints, takes_chunks: true, ..ToolRequest::default() };
         self.roll_back((request, of_tool), Some(reset.sent.clone()), endpoint, sink, signals).await
     }

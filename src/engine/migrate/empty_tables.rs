@@ -2,7 +2,7 @@
 
 use crate::cluster::Connector;
 use crate::cluster::facts::is_empty_everywhere;
-use crate::plan::{DATA_LOSS, Method, Plan};
+use crate::plan::{Method, Plan};
 use crate::sql::TableName;
 
 /// Takes the losses that concern only empty tables out of a plan from which questions are made. The plan that runs keeps them.
@@ -13,7 +13,7 @@ pub(super) async fn strike_losses_of_empty_tables(
     shown: &mut Plan,
     is_filled: impl Fn(&TableName) -> bool,
 ) {
-    if shown.accepts(DATA_LOSS) {
+    if shown.open_losses().is_empty() {
         return;
     }
     // During a roll or a copy the clients have time to write.

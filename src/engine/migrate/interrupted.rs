@@ -30,8 +30,8 @@ impl Migration<'_> {
             if self.terms.forgets && has_new_table { (Way::Back, "aborted") } else { (Way::Forward, "finished") };
         let text = format!("An earlier start has left run {} half-way. It is {how} first.", run.id);
         report_without_run(Event::Hint { node: None, text }, sink);
-        let answers = Vec::from_iter(self.terms.for_all().map(ToOwned::to_owned));
-        let terms = crate::engine::Takeover { answers: &answers, ..crate::engine::Takeover::of(&run.id) };
+        let terms =
+            crate::engine::Takeover { answers: self.terms.consent.clone(), ..crate::engine::Takeover::of(&run.id) };
         let ended = take_over(way, terms, self.connector, self.settings, sink, signals).await?;
         let Some(ending) = ended.filter(|ending| ending.outcome != Outcome::Done) else { return Ok(()) };
         let failure = |text: String| Failure::new(ending.outcome.code(), text);

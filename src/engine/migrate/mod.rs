@@ -17,7 +17,7 @@
 //! - All other rows are added up for each transaction. Before a commit over the limit, `stall.rs` says how long writes will wait,
 //!   and asks if that is over `max_stall`. A commit that the endpoint does not see coming is reported after it.
 //! - Under `autocommit = 0` only a fill of new columns becomes a backfill, because `early_commit.rs` can reset it at a ROLLBACK.
-//!   Any other does so with `--accept no-rollback`, and the rows that stay are reported.
+//!   Any other does so after the answer `no-rollback`, and the rows that stay are reported.
 //! - If a smaller one fails with 1213 and nothing came before it in its transaction, it is run as a backfill too; under
 //!   `autocommit = 0` only above 1,000 rows. Otherwise the tool gets the error. `endpoint/transaction.rs` decides all this.
 //! - Outside of a transaction, any other row change and `CALL` of a procedure that only changes rows are tried again after 1213,
@@ -89,7 +89,7 @@ pub(crate) use early_commit::NO_ROLLBACK;
 pub use history::CommandLine;
 use history::History;
 use locks::TableLocks;
-pub use question::{Question, Terms};
+pub use question::{Inquiry, Terms};
 use record::{Entry, Header, Summary, default_database, target_of};
 use refusal::{ClientError, RefusalKind};
 use shortcut::Shortcut;
@@ -537,7 +537,7 @@ impl<'a> Migration<'a> {
     ) -> Option<Ended> {
         let _ = client.send(answer.map_err(|error| self.refuse(error, sink)));
         let refusal = if self.is_service() { self.refusal.take() } else { None };
-        refusal.map(|refusal| Ended { refusal: Some(refusal.failure), ..Ended::default() })
+        refusal.map(|refusal| Ended { refusal: Some(*refusal.failure), ..Ended::default() })
     }
 
     /// Ends a service's run as failed, so that its client's next attempt finds what this one has completed.
@@ -678,7 +678,7 @@ impl<'a> Migration<'a> {
 
     /// Adds hints to the refusal that ended the tool: the repair it needs before a retry, and how to see all questions in advance.
     fn with_advice(&self, error: ClientError, endpoint: &Endpoint) -> Failure {
-        let mut failure = error.failure;
+        let mut failure = *error.failure;
         let goes_on = match failure.next.as_deref() {
             None => failure.code == ExitCode::Unobservable,
             Some(next) => next == "schema resume" && failure.code == ExitCode::Resumable,

@@ -13,7 +13,7 @@ use crate::engine::runtime::reporter::Listener;
 use crate::failure::Failure;
 use crate::migration::Text;
 use crate::plan::facts::TableName;
-use crate::plan::{Plan, PlannedStatement, WRITE_STALL};
+use crate::plan::{Plan, PlannedStatement};
 use crate::run::Outcome;
 
 /// The statement of a plan that leaves its table without a primary key.
@@ -78,10 +78,9 @@ impl Migration<'_> {
         };
         let database = Some(default_database(dropped).to_owned()).filter(|name| !name.is_empty());
         // Consent to the statement covers its rollback, as in any run.
-        let wanted = if dropped.accepts(WRITE_STALL) { dropped.wanted } else { self.terms.wanted };
         let request = Request {
-            wanted,
-            accepted: dropped.accepted.clone(),
+            wanted: dropped.wanted,
+            consent: dropped.accepted.clone(),
             ..Request::new(vec![Text::new(Text::OF_A_TOOL, sql)], database)
         };
         self.roll_back((request, ToolRequest::default()), dropped.sent.clone(), endpoint, sink, signals).await

@@ -1,77 +1,57 @@
-//! What a person has to accept before a statement of a tool may run. An answer names its statement, and holds for no other.
+//! What a person has to accept before a statement of a tool may run.
+//!
+//! The tool's statements are planned and run one by one. So all questions about one have its id, whichever part of the plan has raised
+//! them, and an answer holds for its whole run and for no other.
 
 use serde::{Deserialize, Serialize};
 
-use super::sources::Care;
 use crate::config::Settings;
-use crate::endpoint::{Seen, digest};
-use crate::ordering::CLUSTER_HANG;
-use crate::plan::{
-    COPIED_MEANWHILE, DATA_LOSS, FOREIGN_KEY_GAP, KEEP_CLIENT_VALUES, LOCK_RELEASED, NO_BALANCER, NO_ROLLBACK,
-    Override, PURGE_STOPS, Plan, ROLL_UNSAFE, Strategy, TRIGGER_FAILS, UNIQUE_KEY_GAP, WRITE_STALL,
-};
-use crate::reason_code::ReasonCode;
+use crate::consent::{Consent, Question, Risk, Subject, WrittenAnswer, advice, statement_id};
+use crate::endpoint::{Change, Seen};
+use crate::plan::{Override, Plan};
 use crate::report::run::one_line;
 use crate::sql::{Dialect, without_secrets};
 
-/// The consents and the method that the user has given for the tool's statements.
+/// The answers and the method that the user has given for the tool's statements.
 #[derive(Clone, Debug)]
 pub struct Terms {
-    /// The conditions that the user has accepted with `--accept`: `CODE` holds for every statement, `CODE@ID` for one.
-    pub accepted: Vec<String>,
+    pub consent: Consent,
     pub wanted: Override,
     /// `--forget`: nothing that earlier attempts have completed is skipped, in the databases that the tool uses.
     pub forgets: bool,
-    /// Returns our command line without passwords, split before `--`, so that a suggested retry can insert `--accept` there.
+    /// Returns our command line without passwords, split before `--`, so that a suggested retry can insert options there.
     pub command_line: fn(&Seen) -> (String, String),
 }
 
 impl Terms {
-    /// The codes that hold for every statement.
-    pub(super) fn for_all(&self) -> impl Iterator<Item = &str> {
-        self.accepted.iter().map(String::as_str).filter(|answer| !answer.contains('@'))
-    }
-
-    /// The codes that were given for this statement alone.
-    pub(super) fn for_one<'a>(&'a self, id: &'a str) -> impl Iterator<Item = &'a str> {
-        self.accepted.iter().filter_map(move |answer| answer.strip_suffix(id)?.strip_suffix('@'))
-    }
-
-    /// Whether the code holds for the statement with this id.
-    pub(super) fn accepts(&self, code: &str, id: &str) -> bool {
-        self.for_all().chain(self.for_one(id)).any(|accepted| accepted == code)
-    }
-
-    /// The question that the care for a statement raises by itself.
-    pub(super) fn question_on(&self, id: &str, sql: &str, care: &Care) -> Question {
-        let mut question = Question::about(id, sql);
-        self.add_conditions(&mut question, care);
-        question
-    }
-
-    /// Adds to a question those conditions of its statement's care that are not accepted.
-    pub(super) fn add_conditions(&self, question: &mut Question, care: &Care) {
-        for (code, text) in &care.conditions {
-            if !self.accepts(code, &question.id) {
-                question.add(code, text.clone());
+    /// Asks about those risks of a statement that have no answer. Each comes with its cause.
+    pub(super) fn inquire(&self, name: &StatementName, risks: &[(Risk, String)]) -> Inquiry {
+        let mut inquiry = name.inquiry();
+        for (risk, cause) in risks {
+            if let Err(question) = self.consent.require(Question::new(*risk, &name.subject(), cause)) {
+                question.add_to(&mut inquiry.questions);
             }
         }
+        inquiry
     }
 
-    /// Whether each condition of a question was accepted for its statement.
-    pub(super) fn accepts_all(&self, question: &Question) -> bool {
-        question.answers().all(|answer| self.accepted.contains(&answer))
+    /// Whether all of it was accepted before. The statement is then refused for another reason, and to ask again would not help.
+    pub(super) fn has_answered(&self, inquiry: &Inquiry) -> bool {
+        inquiry.questions.iter().all(|question| self.consent.answers(question))
+    }
+
+    pub(super) fn accept(&mut self, inquiry: &Inquiry) {
+        inquiry.questions.iter().for_each(|question| self.consent.add(question));
     }
 
     /// The command that starts the tool again, with these questions answered.
-    pub fn next<'a>(&self, questions: impl IntoIterator<Item = &'a Question>, seen: &Seen) -> String {
-        let mut answers: Vec<String> = Vec::new();
-        for answer in questions.into_iter().flat_map(Question::answers) {
-            if !answers.contains(&answer) {
-                answers.push(answer);
-            }
+    pub fn next(&self, questions: &[Question], seen: &Seen) -> String {
+        let (head, tail) = (self.command_line)(seen);
+        if questions.is_empty() {
+            format!("{head}{tail}")
+        } else {
+            format!("{head} {}{tail}", advice::option(questions))
         }
-        self.command_line_accepting(&answers, seen)
     }
 
     /// The command that starts the tool again, with `options` added. `None` for a service, which starts no tool.
@@ -79,136 +59,103 @@ impl Terms {
         let (head, tail) = (self.command_line)(seen);
         (!tail.is_empty()).then(|| format!("{head}{options}{tail}"))
     }
+}
 
-    pub(super) fn command_line_accepting(&self, answers: &[String], seen: &Seen) -> String {
-        let (head, tail) = (self.command_line)(seen);
-        let accept = if answers.is_empty() { String::new() } else { format!(" --accept {}", answers.join(",")) };
-        format!("{head}{accept}{tail}")
+/// A statement of the tool, as questions and answers know it.
+#[derive(Clone, Debug)]
+pub(super) struct StatementName<'a> {
+    /// A hash of its text and database, so it is the same at every start.
+    pub(super) id: String,
+    pub(super) sql: &'a str,
+    /// The answers that the tool has sent before it.
+    pub(super) answers: &'a [WrittenAnswer],
+}
+
+impl<'a> StatementName<'a> {
+    pub(super) fn new(database: &str, sql: &'a str, dialect: Dialect, answers: &'a [WrittenAnswer]) -> Self {
+        Self { id: statement_id(database, sql, dialect), sql, answers }
+    }
+
+    pub(super) fn of(change: &'a Change, database: &str) -> Self {
+        Self::new(database, &change.sql, change.dialect, &change.answers)
+    }
+
+    pub(super) fn subject(&self) -> Subject<'_> {
+        Subject::with_id(&self.id).answered_by(self.answers)
+    }
+
+    /// An inquiry without questions yet.
+    pub(super) fn inquiry(&self) -> Inquiry {
+        Inquiry::new(&self.id, self.sql, Vec::new())
     }
 }
 
-/// The statement's id for `--accept CODE@ID`: a hash of its text and database, so it is the same at every start.
-pub(super) fn statement_id(database: &str, sql: &str, dialect: Dialect) -> String {
-    digest(sql, dialect, database.as_bytes())[..8].to_owned()
-}
-
-/// A statement that runs once its conditions are accepted.
+/// A statement that waits, with its open questions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Question {
+pub struct Inquiry {
     pub id: String,
     /// The beginning of the statement.
     pub statement: String,
-    /// Each code, and what accepting it means.
-    pub conditions: Vec<(String, String)>,
+    pub questions: Vec<Question>,
 }
 
-impl Question {
-    /// A question without conditions yet.
-    pub(super) fn about(id: &str, sql: &str) -> Self {
-        Self { id: id.to_owned(), statement: one_line(&without_secrets(sql)), conditions: Vec::new() }
+impl Inquiry {
+    pub(super) fn new(id: &str, sql: &str, questions: Vec<Question>) -> Self {
+        Self { id: id.to_owned(), statement: one_line(&without_secrets(sql)), questions }
     }
 
-    /// Builds the question for the plan of `sql`. It has no conditions if no consent is needed. `None` if the plan is refused
-    /// whatever is accepted. `unfenced` is why other writers cannot be kept out of the tables that the session has locked.
-    pub(super) fn of(id: &str, sql: &str, plan: &Plan, settings: &Settings, unfenced: Option<&str>) -> Option<Self> {
-        let mut question = Self::about(id, sql);
-        for statement in &plan.statements {
-            for loss in statement.destroys.iter().filter(|_| !plan.accepts(DATA_LOSS)) {
-                question.add(DATA_LOSS, loss.to_string());
-            }
-            if statement.method() != crate::plan::Method::Refuse {
-                continue;
-            }
-            for code in &statement.open {
-                let mut conditions = statement.conditions.iter().chain(&statement.rsu.conditions);
-                let condition = conditions.find(|condition| condition.code == *code);
-                question.add(code, condition.map_or_else(|| statement.why(), |condition| condition.text.clone()));
-            }
-            if statement.open.is_empty() {
-                let stalls = statement.alternatives.iter().any(|other| other.is(ReasonCode::ToiInAWindow));
-                if !stalls || !plan.policy.allows(Strategy::Toi) {
-                    return None;
-                }
-                let stall = statement.reasons.iter().find(|reason| reason.code.starts_with("stall-"));
-                let stall = stall.map_or_else(|| statement.why(), |reason| reason.text.clone());
-                question.add(WRITE_STALL, format!("{stall} No other method can run it."));
-            }
+    /// The questions of a statement's plan, and of its other `risks`. `None` if the plan is refused whatever is accepted.
+    pub(super) fn of_plan(
+        name: &StatementName,
+        plan: &Plan,
+        risks: &[(Risk, String)],
+        terms: &Terms,
+        settings: &Settings,
+    ) -> Option<Self> {
+        let of_refusals = plan.questions();
+        if of_refusals.is_empty() && plan.refused().next().is_some() {
+            return None;
         }
-        if let Some(why) = unfenced.filter(|_| !plan.accepts(LOCK_RELEASED)) {
-            let text = "The session has locked tables, and other writers cannot be kept out during this change.";
-            question.add(LOCK_RELEASED, format!("{text} {why}"));
+        let mut risks = risks.to_vec();
+        if plan.rolls() && settings.balancers.is_empty() && !plan.accepted.allows(Risk::NoBalancer, &Subject::CLUSTER) {
+            let cause = "It rolls, and no load balancer is configured. You take each node out of rotation yourself.";
+            risks.push((Risk::NoBalancer, cause.to_owned()));
         }
-        if plan.rolls() && settings.balancers.is_empty() && !plan.accepts(NO_BALANCER) {
-            let text = "It rolls, and no load balancer is configured. You take each node out of rotation yourself.";
-            question.add(NO_BALANCER, text.to_owned());
-        }
-        Some(question)
+        let mut inquiry = name.inquiry();
+        let others = terms.inquire(name, &risks).questions;
+        plan.open_losses().into_iter().chain(of_refusals).chain(others).for_each(|question| inquiry.add(question));
+        Some(inquiry)
     }
 
-    /// Adds a condition. Several texts of one code become one.
-    pub(super) fn add(&mut self, code: &str, text: String) {
-        match self.conditions.iter_mut().find(|(known, _)| known == code) {
-            Some((_, known)) if known.contains(&text) => {}
-            Some((_, known)) => *known = format!("{known} {text}"),
-            None => self.conditions.push((code.to_owned(), text)),
-        }
+    pub(super) fn add(&mut self, mut question: Question) {
+        question.id.clone_from(&self.id);
+        question.add_to(&mut self.questions);
     }
 
-    /// Whether a yes can cause an outage, or lose what clients have written. No next command gives such an answer.
-    pub(crate) fn risks_outage(&self) -> bool {
-        const OF_OUTAGES: [&str; 5] = [TRIGGER_FAILS, CLUSTER_HANG, PURGE_STOPS, ROLL_UNSAFE, WRITE_STALL];
-        const OF_WRITES: [&str; 5] =
-            [COPIED_MEANWHILE, FOREIGN_KEY_GAP, KEEP_CLIENT_VALUES, NO_ROLLBACK, UNIQUE_KEY_GAP];
-        self.conditions
-            .iter()
-            .any(|(code, _)| OF_OUTAGES.contains(&code.as_str()) || OF_WRITES.contains(&code.as_str()))
-    }
-
-    /// The next command while the question waits.
+    /// The next command while it waits.
     pub(crate) fn answer_command(&self) -> String {
-        format!("schema answer {} {}", self.id, if self.risks_outage() { "--no" } else { "--yes" })
-    }
-
-    /// The `CODE@ID` values of `--accept` that answer this question.
-    pub(super) fn answers(&self) -> impl Iterator<Item = String> {
-        self.conditions.iter().map(|(code, _)| format!("{code}@{}", self.id))
+        let answer = if advice::offered_option(&self.questions).is_some() { "--yes" } else { "--no" };
+        format!("schema answer {} {answer}", self.id)
     }
 }
 
-impl std::fmt::Display for Question {
+impl std::fmt::Display for Inquiry {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{}", self.statement)?;
-        self.conditions.iter().try_for_each(|(code, text)| write!(f, "\n  {text} [{code}@{}]", self.id))
+        self.questions.iter().try_for_each(|question| write!(f, "\n  {question} [{}@{}]", question.risk, question.id))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sql::ServerVersion;
-
-    #[test]
-    fn an_answer_holds_for_its_statement_only() {
-        let accepted = ["a", "b@1234", "c@91234"].map(String::from).to_vec();
-        let terms = Terms { accepted, wanted: Override::Auto, forgets: false, command_line: |_| Default::default() };
-        assert_eq!(terms.for_all().collect::<Vec<_>>(), ["a"]);
-        assert_eq!(terms.for_one("1234").collect::<Vec<_>>(), ["b"]);
-    }
-
-    #[test]
-    fn a_statement_has_one_name_whatever_its_comments_and_another_in_each_database() {
-        let id = |database, sql| statement_id(database, sql, Dialect::new(ServerVersion::new(10, 11, 19)));
-        assert_eq!(id("a", "DROP TABLE t"), id("a", "DROP /* at 12:00 on web1 */\n TABLE t"));
-        assert_ne!(id("a", "DROP TABLE t"), id("b", "DROP TABLE t"));
-        assert_ne!(id("a", "DROP TABLE t"), id("a", "DROP TABLE u"));
-    }
 
     #[test]
     fn no_next_command_agrees_to_an_outage() {
-        let mut question = Question { id: "1234".into(), statement: String::new(), conditions: Vec::new() };
-        question.add(DATA_LOSS, String::new());
-        assert_eq!(question.answer_command(), "schema answer 1234 --yes");
-        question.add(TRIGGER_FAILS, String::new());
-        assert_eq!(question.answer_command(), "schema answer 1234 --no");
+        let mut inquiry = Inquiry::new("1234", "", Vec::new());
+        inquiry.add(Question::new(Risk::DataLoss, &Subject::CLUSTER, ""));
+        assert_eq!(inquiry.answer_command(), "schema answer 1234 --yes");
+        inquiry.add(Question::new(Risk::WritesRejected, &Subject::CLUSTER, ""));
+        assert_eq!(inquiry.answer_command(), "schema answer 1234 --no");
     }
 }

@@ -1,7 +1,8 @@
 //! Why a client's statement is not run, in the form that a client understands: an error with a number that a server could
 //! have given, and a text whose end says what to do.
 
-use super::question::Question;
+use super::question::Inquiry;
+use crate::consent::{Risk, advice};
 use crate::ddl::ast::{Body, Kind, Operation};
 use crate::endpoint::Reply;
 use crate::failure::{ExitCode, Failure};
@@ -34,7 +35,7 @@ const ER_UNKNOWN_ERROR: Number = (1105, "HY000");
 pub(super) struct ClientError {
     pub(super) code: u16,
     state: Box<str>,
-    pub(super) failure: Failure,
+    pub(super) failure: Box<Failure>,
     /// Decides how the refusal is journalled for the tool's next attempt.
     pub(super) kind: RefusalKind,
     /// The server would have rejected the statement too, so a tool may be right to go on.
@@ -63,7 +64,14 @@ impl From<Failure> for ClientError {
 
 impl ClientError {
     pub(super) fn new((code, state): Number, failure: Failure) -> Self {
-        Self { code, state: state.into(), failure, kind: RefusalKind::Other, is_servers: false, apply_command: None }
+        Self {
+            code,
+            state: state.into(),
+            failure: Box::new(failure),
+            kind: RefusalKind::Other,
+            is_servers: false,
+            apply_command: None,
+        }
     }
 
     /// An error that the plain client would have got too.
@@ -71,17 +79,19 @@ impl ClientError {
         Self { is_servers: true, ..Self::new(number, failure) }
     }
 
-    /// The error reply for the client. A long text is truncated so that the next command still fits at its end.
+    /// The error reply for the client. A long text is truncated so that the next command, or how to answer, still fits at its end.
     pub(super) fn reply(&self) -> Reply {
+        let said =
+            if self.failure.next.is_none() { self.failure.clone().without_advice().0 } else { *self.failure.clone() };
         let next = match &self.failure.next {
             // A truncated command is worse than none.
             Some(next) if next.len() > MAX_ERROR_LENGTH * 3 / 4 => {
                 " The last line of `schema migrate` has the next command.".to_owned()
             }
             Some(next) => format!(" Next: {next}"),
-            None => String::new(),
+            None => String::from_iter(advice::sentences(&self.failure.questions).iter().map(|line| format!(" {line}"))),
         };
-        let hints = self.failure.hints.iter().map(|hint| format!(" {hint}"));
+        let hints = said.hints.iter().map(|hint| format!(" {hint}"));
         let text: String = std::iter::once(self.failure.message.clone()).chain(hints).collect();
         let room = MAX_ERROR_LENGTH.saturating_sub(next.len());
         let text = if text.len() > room {
@@ -94,7 +104,7 @@ impl ClientError {
         if self.is_servers {
             reply
         } else {
-            reply.marked_own(self.failure.clone(), self.apply_command.as_deref().map(String::from))
+            reply.marked_own(*self.failure.clone(), self.apply_command.as_deref().map(String::from))
         }
     }
 }
@@ -175,7 +185,7 @@ pub(super) fn server_style_error(statement: &PlannedStatement, number: Number) -
 }
 
 /// The error for a statement that the plan refuses whatever is accepted.
-pub(super) fn refused_plan_error(shown: &Plan, sql: &str, database: Option<&str>, is_strict: bool) -> ClientError {
+pub(super) fn refused_plan_error(shown: &Plan, sql: &str, is_strict: bool) -> ClientError {
     const ROWS_THE_SERVER_REJECTS: &[&str] = &[
         "rows-duplicates",
         "rows-invalid-characters",
@@ -193,13 +203,15 @@ pub(super) fn refused_plan_error(shown: &Plan, sql: &str, database: Option<&str>
         () => ER_REFUSED_AS_WRITTEN,
     };
     let why = shown.refused().next().map(PlannedStatement::why).unwrap_or_default();
-    let failure = Failure::refused(format!("This schema change is refused, and nothing was changed. {why}"));
+    let mut failure = Failure::refused(format!("This schema change is refused, and nothing was changed. {why}"));
+    let alternatives = shown.refused().take(1).flat_map(|statement| &statement.alternatives);
+    failure.hints.extend(alternatives.flat_map(|way| way.text.lines()).map(str::to_owned));
     // The plan refuses NULLs in any mode, but a lenient server replaces them.
     let rejects_nulls = is_strict && !sql.to_ascii_uppercase().contains("IGNORE");
     let is_servers = rejected_by_server(shown).is_some()
         || rejects_nulls && has("rows-nulls")
         || ROWS_THE_SERVER_REJECTS.iter().any(|code| has(code));
-    ClientError { is_servers, ..ClientError::new(number, failure.next(plan_command(sql, database))) }
+    ClientError { is_servers, ..ClientError::new(number, failure) }
 }
 
 /// The error for a statement that would do something else in the session of a rehearsal or a run.
@@ -208,20 +220,15 @@ pub(super) fn session_dependent_error(why: &str) -> ClientError {
     ClientError::new(ER_REFUSED_AS_WRITTEN, Failure::refused(text))
 }
 
-fn plan_command(sql: &str, database: Option<&str>) -> String {
-    format!("schema plan{}", statement_options(sql, database))
-}
-
 fn statement_options(sql: &str, database: Option<&str>) -> String {
     let database = database.map_or_else(String::new, |name| format!(" --database {}", shell_word(name)));
     format!("{database} -e {}", shell_word(&without_comments(&without_secrets(sql))))
 }
 
 /// The command that runs `script` with the question answered. `None` if that answer is a risk, or if a secret would be masked.
-pub(super) fn apply_command(question: &Question, script: &str, database: Option<&str>) -> Option<Box<str>> {
-    let codes = Vec::from_iter(question.conditions.iter().map(|(code, _)| code.as_str())).join(",");
-    (!question.risks_outage() && without_secrets(script) == script)
-        .then(|| format!("schema apply --accept {codes}{}", statement_options(script, database)).into())
+pub(super) fn apply_command(inquiry: &Inquiry, script: &str, database: Option<&str>) -> Option<Box<str>> {
+    let option = advice::offered_option(&inquiry.questions).filter(|_| without_secrets(script) == script)?;
+    Some(format!("schema apply {option}{}", statement_options(script, database)).into())
 }
 
 /// The server's answer to a statement that a run has sent in the client's session. The run adds ALGORITHM and LOCK, limits the
@@ -238,59 +245,26 @@ pub(super) fn answer_of_run(answer: Reply, ending: Ending, of_rows: bool) -> Rep
     ];
     match &answer.error {
         Some(error) if OF_THE_RUN.contains(&error.code) => {
-            answer.marked_own(incomplete_run_error(ending, of_rows).failure, None)
+            answer.marked_own(*incomplete_run_error(ending, of_rows).failure, None)
         }
         _ => answer,
     }
 }
 
-/// The error for a statement whose conditions nobody has accepted. `retry` is the command line that retries with `--accept`.
-pub(super) fn unanswered_error(question: &Question, retry: String, sql: &str, database: Option<&str>) -> ClientError {
-    let failure =
-        Failure::refused(format!("This change needs your answer, and was not run: `{}`.", question.statement));
-    let conditions = question.conditions.iter().map(|(code, text)| format!("{text} [{code}]"));
-    let failure = conditions.fold(failure, Failure::hint);
-    let failure = if question.risks_outage() {
-        let answers = Vec::from_iter(question.answers()).join(",");
-        failure.hint(format!("To take that risk, add `--accept {answers}`.")).next(plan_command(sql, database))
-    } else {
-        failure.next(retry)
-    };
+/// The error for a statement whose questions have no answer. `retry` starts the tool again with a yes to each.
+pub(super) fn unanswered_error(message: String, inquiry: &Inquiry, retry: String) -> ClientError {
+    let causes = inquiry.questions.iter().map(|question| format!("{question} [{}]", question.risk));
+    let mut failure = causes.fold(Failure::refused(message), Failure::hint).asking(inquiry.questions.clone());
+    failure.next = failure.next.and(Some(retry));
     ClientError { kind: RefusalKind::NeedsConsent, ..ClientError::new(ER_REFUSED_AS_WRITTEN, failure) }
 }
 
-/// The error for a commit whose conditions nobody has accepted. `retry` is the command line that retries with `--accept`.
-pub(super) fn rolled_back_error(question: &Question, retry: String) -> ClientError {
-    let failure = Failure::refused("This transaction needs your answer, and was rolled back.");
-    let conditions = question.conditions.iter().map(|(code, text)| format!("{text} [{code}]"));
-    let failure = conditions.fold(failure, Failure::hint).next(retry);
-    ClientError { kind: RefusalKind::NeedsConsent, ..ClientError::new(ER_REFUSED_AS_WRITTEN, failure) }
-}
-
-/// The error for a source whose fill and whose clients disagree. Either answer loses a value, so no next command gives one.
-pub(super) fn either_answer_error(question: &Question, [keep, recompute]: [String; 2]) -> ClientError {
-    let failure =
-        Failure::refused(format!("This schema change needs your answer, and was not run: `{}`.", question.statement));
-    let failure = question.conditions.iter().map(|(_, text)| text.clone()).fold(failure, Failure::hint).hint(format!(
-        "To keep the stored values, start the tool again with `--accept {keep}`. To overwrite them with the computed ones, \
-         with `--accept {recompute}`."
-    ));
-    ClientError { kind: RefusalKind::NeedsConsent, ..ClientError::new(ER_REFUSED_AS_WRITTEN, failure) }
-}
-
-/// The error for a statement that may have run already. It offers both `--accept` values; `next` retries with the likelier one.
-pub(super) fn in_doubt_error(
-    why: &str,
-    question: &Question,
-    [run_again, pass_over]: [String; 2],
-    next: Option<String>,
-) -> ClientError {
-    let failure = Failure::refused(format!("{why}, and was not run: `{}`.", question.statement));
-    let failure = question.conditions.iter().map(|(_, text)| text.clone()).fold(failure, Failure::hint);
-    let failure =
-        failure.hint(format!("Start the tool again with `--accept {pass_over}`, or with `--accept {run_again}`."));
-    let failure = next.into_iter().fold(failure, Failure::next);
-    ClientError { kind: RefusalKind::InDoubt, ..ClientError::new(ER_REFUSED_AS_WRITTEN, failure) }
+/// The error for a statement that may have run already. `next` retries with the likelier answer, if there is one.
+pub(super) fn in_doubt_error(why: &str, inquiry: &Inquiry, next: Option<String>) -> ClientError {
+    let mut error =
+        unanswered_error(format!("{why}, and was not run: `{}`.", inquiry.statement), inquiry, String::new());
+    (error.kind, error.failure.next) = (RefusalKind::InDoubt, next);
+    error
 }
 
 /// The error for a run that did not complete. It keeps the server's error number, if there was one.
@@ -299,9 +273,11 @@ pub(super) fn incomplete_run_error(ending: Ending, of_rows: bool) -> ClientError
     let text =
         if of_rows && ending.outcome.is_final() { format!("{} {left}", ending.text) } else { ending.text.clone() };
     let failure = Failure::new(ending.outcome.code(), text);
-    let values_differ = ending.outcome.is_final() && ending.way_on == WayOn::Choose;
+    let question = ending.question.filter(|_| ending.outcome.is_final());
+    let values_differ = question.as_ref().is_some_and(|question| question.risk == Risk::KeepClientValues);
     let mut error = ClientError::from(match (ending.outcome.is_final(), of_rows) {
-        // Either answer loses a value, so no next command gives one.
+        _ if let Some(question) = question => failure.asking(vec![*question]),
+        // The text has the answers.
         (false, _) if ending.way_on == WayOn::Choose => failure,
         (false, _) => failure.next("schema resume"),
         (true, false) => failure.next("schema status"),
@@ -328,6 +304,7 @@ mod tests {
         Ending {
             keeps_copy: false,
             way_on: Default::default(),
+            question: None,
             outcome,
             text: "It has failed.".to_owned(),
             error: Some((code, state.to_owned())),

@@ -3,12 +3,13 @@
 use super::Migration;
 use super::change::read_session_and_commit;
 use super::early_commit::{Stored, fill_to_reset, is_chunkable, reset_of};
-use super::question::{Question, statement_id};
-use super::refusal::{ClientError, unanswered_error};
+use super::question::{Inquiry, StatementName};
+use super::refusal::ClientError;
 use super::stall::size_of;
 use super::tool_session::{
     ClientAccount, broken_session_failure, triggers_use_session_identity, values_of, why_only_in_own_session,
 };
+use crate::consent::{Question, Risk, advice};
 use crate::ddl::ast::Kind;
 use crate::dml::timestamp_setting;
 use crate::endpoint::{Change, Committed, Endpoint, Reply, Stall, WriteSet, digest};
@@ -17,7 +18,7 @@ use crate::engine::runtime::reporter::{Listener, report_without_run};
 use crate::engine::{Signals, planner};
 use crate::event::Event;
 use crate::plan::check::Finding;
-use crate::plan::{LARGE_WRITE_SET, Method, NO_ROLLBACK, Plan};
+use crate::plan::{Method, Plan};
 use crate::sql::{TableName, is_withheld};
 use crate::text::thousands;
 
@@ -31,14 +32,12 @@ fn no_chunks(why: &str) -> String {
 /// Why the plan of a row change does not let it run in chunks, as sentences.
 pub(super) fn why_not_chunked(plan: &Plan, findings: &[Finding]) -> Option<String> {
     if let Some(refused) = plan.refused().next() {
-        // `apply` refuses it and `migrate` does not, so the advice at the end does not hold.
-        let why = refused.why();
-        let why =
-            why.split_once("--accept").and_then(|(head, _)| head.rfind(". ")).map_or(&why[..], |end| &why[..=end]);
+        let why = refused.questions.first().map_or_else(|| refused.why(), |question| question.cause.clone());
         return Some(why[why.find(NO_CHUNKS).unwrap_or(0)..].to_owned());
     }
     if let Some(failure) = planner::failure(findings) {
-        return Some(format!("{NO_CHUNKS} now. {}", failure.message));
+        let advice = String::from_iter(advice::sentences(&failure.questions).iter().map(|line| format!(" {line}")));
+        return Some(format!("{NO_CHUNKS} now. {}{advice}", failure.message));
     }
     if plan.passes.is_empty() || plan.passes.iter().any(|pass| pass.method != Method::Rows) {
         return Some(no_chunks("its plan is not a plain change of rows"));
@@ -48,35 +47,40 @@ pub(super) fn why_not_chunked(plan: &Plan, findings: &[Finding]) -> Option<Strin
 }
 
 /// Why a statement of the tool's transaction runs whole: its chunks could not be rolled back, and nobody has accepted that.
-pub(super) fn why_rollback_needs_it_whole(plan: &Plan, expects_rollback: bool, id: &str) -> Option<String> {
-    let could_be_chunked = plan.statements.iter().any(is_chunkable) || question_on_chunks(id, "", plan).is_some();
-    (expects_rollback && could_be_chunked && reset_of(plan).is_none() && !plan.accepts(NO_ROLLBACK)).then(|| {
-        format!("It runs whole, so that the tool can roll it back. `--accept {NO_ROLLBACK}@{id}` takes chunks instead, which stay.")
-    })
+pub(super) fn why_rollback_needs_it_whole(plan: &Plan, expects_rollback: bool, name: &StatementName) -> Option<String> {
+    let could_be_chunked = plan.statements.iter().any(is_chunkable) || question_on_chunks(name, plan).is_some();
+    if !expects_rollback || !could_be_chunked || reset_of(plan).is_some() {
+        return None;
+    }
+    why_whole_without_answer(plan, name, "It runs whole, so that the tool can roll it back.")
 }
 
 /// The same for a statement that the journal cannot keep. If its chunks stopped half-way, no second start could finish it.
-fn why_secret_needs_it_whole(plan: &Plan, sql: &str, id: &str) -> Option<String> {
-    (is_withheld(sql) && plan.statements.iter().any(is_chunkable) && !plan.accepts(NO_ROLLBACK)).then(|| {
-        format!(
-            "It runs whole, because it may hold a secret, so the journal cannot keep it for a second start. \
-             `--accept {NO_ROLLBACK}@{id}` takes chunks instead, which stay if it stops."
-        )
-    })
+fn why_secret_needs_it_whole(plan: &Plan, name: &StatementName) -> Option<String> {
+    if !is_withheld(name.sql) || !plan.statements.iter().any(is_chunkable) {
+        return None;
+    }
+    why_whole_without_answer(
+        plan,
+        name,
+        "It runs whole, because it may hold a secret, so the journal cannot keep it for a second start.",
+    )
+}
+
+fn why_whole_without_answer(plan: &Plan, name: &StatementName, why: &str) -> Option<String> {
+    let question = plan.accepted.require(Question::new(Risk::NoRollback, &name.subject(), why)).err()?;
+    Some(format!("{why} {}", advice::ways_on(&question)))
 }
 
 /// The question before the chunks of a row change. One that cannot run in chunks at all has none: it runs whole.
-pub(super) fn question_on_chunks(id: &str, sql: &str, plan: &Plan) -> Option<Question> {
-    let mut question = Question::about(id, sql);
-    for statement in plan.refused() {
-        if statement.open.is_empty() || statement.open.iter().any(|code| code == LARGE_WRITE_SET) {
-            return None;
-        }
-        for reason in statement.reasons.iter().filter(|reason| statement.open.contains(&reason.code)) {
-            question.add(&reason.code, reason.text.clone());
-        }
+pub(super) fn question_on_chunks(name: &StatementName, plan: &Plan) -> Option<Inquiry> {
+    let questions = plan.questions();
+    if questions.is_empty() || questions.iter().any(|question| question.risk == Risk::LargeWriteSet) {
+        return None;
     }
-    (!question.conditions.is_empty()).then_some(question)
+    let mut inquiry = name.inquiry();
+    questions.into_iter().for_each(|question| inquiry.add(question));
+    Some(inquiry)
 }
 
 impl Migration<'_> {
@@ -102,29 +106,25 @@ impl Migration<'_> {
             let mut backend = change.backend.lock().await;
             (ClientAccount::read(&mut backend).await?, values_of(&mut backend).await.map_err(broken_session_failure)?)
         };
-        let id = statement_id(session.default_database(), sql, change.dialect);
+        let name = StatementName::of(change, session.default_database());
         if let Some(why) = why_only_in_own_session(&mut *change.backend.lock().await).await? {
             return Ok(Reply::hand_back(no_chunks(why)));
         }
         let digest = digest(sql, change.dialect, &[]);
         let made = self.sources.made_before(&digest);
         let planned = loop {
-            let planned = match self.plan_with(endpoint, &session, (sql, &id), &[], made.clone()).await {
+            let planned = match self.plan_with(endpoint, &session, &name, &[], made.clone()).await {
                 Ok(planned) => planned,
                 Err(failure) => return Ok(Reply::hand_back(format!("It could not be planned. {}", failure.message))),
             };
-            if let Some(why) = why_rollback_needs_it_whole(&planned.plan, change.expects_rollback, &id) {
+            if let Some(why) = why_rollback_needs_it_whole(&planned.plan, change.expects_rollback, &name) {
                 return Ok(Reply::hand_back(why));
             }
-            if let Some(why) = why_secret_needs_it_whole(&planned.plan, sql, &id) {
+            if let Some(why) = why_secret_needs_it_whole(&planned.plan, &name) {
                 return Ok(Reply::hand_back(why));
             }
-            let Some(question) = question_on_chunks(&id, sql, &planned.plan.shown()) else { break planned };
-            if self.terms.accepts_all(&question) || !self.is_accepted(&question, sink, signals).await {
-                let retry = self.terms.next([&question], &endpoint.seen());
-                return Err(unanswered_error(&question, retry, sql, session.database.as_deref()));
-            }
-            self.terms.accepted.extend(question.answers());
+            let Some(inquiry) = question_on_chunks(&name, &planned.plan.shown()) else { break planned };
+            self.require(&inquiry, endpoint, sink, signals).await?;
         };
         if let Some(why) = why_not_chunked(&planned.plan.shown(), &planned.findings) {
             return Ok(Reply::hand_back(why));

@@ -14,6 +14,7 @@ use super::tool_session::{ToolSession, broken_session_failure};
 use super::{Migration, without_run};
 use crate::cluster::{Connector, Node, Session, catch_up, snapshot, sql_threads};
 use crate::config::Settings;
+use crate::consent::{Question, Risk, Subject};
 use crate::ddl::ast::Kind;
 use crate::endpoint::{Change, Endpoint, Reply};
 use crate::engine::apply::safeguard::speller::{Request, Speller};
@@ -94,7 +95,9 @@ impl Migration<'_> {
         let reply = match &mut self.shortcut {
             Some(shortcut) if may_send => {
                 let request = Request::of_migration(&change.sql, &statement.source);
-                without_run::send(&mut shortcut.speller, connector, endpoint, change, request).await?.ok()
+                // What is not sent here gets a run, which asks.
+                let may_hang = |cause| Err(Question::new(Risk::ClusterHang, &Subject::CLUSTER, cause));
+                without_run::send(&mut shortcut.speller, connector, endpoint, change, request, &may_hang).await?.ok()
             }
             _ => None,
         };

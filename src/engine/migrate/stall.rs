@@ -3,20 +3,19 @@
 
 use std::time::Duration;
 
-use sha2::{Digest, Sha256};
-
-use super::question::{Question, Terms};
+use super::question::{Inquiry, Terms};
 use super::record::Entry;
 use super::refusal::{self, ClientError};
 use super::{Ended, Migration};
 use crate::cluster::facts::{Tables, tables};
 use crate::cluster::{ClusterError, Connector, Session};
 use crate::config::Node;
+use crate::consent::{Question, Risk, Subject};
 use crate::endpoint::{Endpoint, Reply, Stall, TableSize, Weighing};
 use crate::engine::Signals;
 use crate::engine::runtime::reporter::{Listener, report_without_run};
 use crate::event::Event;
-use crate::plan::{Amount, LARGE_WRITE_SET, Policy, RowBytes};
+use crate::plan::{Amount, Policy, RowBytes};
 use crate::sql::TableName;
 
 impl Migration<'_> {
@@ -66,11 +65,12 @@ impl Migration<'_> {
         sink: &mut dyn Listener,
         signals: &mut Signals,
     ) -> Option<ClientError> {
-        let question = open_question(stall, &self.terms, &self.settings.policy)?;
-        if self.is_accepted(&question, sink, signals).await {
+        let inquiry = open_question(stall, &self.terms, &self.settings.policy)?;
+        if self.is_accepted(&inquiry, sink, signals).await {
             return None;
         }
-        Some(refusal::rolled_back_error(&question, self.terms.next([&question], &endpoint.seen())))
+        let message = "This transaction needs your answer, and was rolled back.".to_owned();
+        Some(refusal::unanswered_error(message, &inquiry, self.terms.next(&inquiry.questions, &endpoint.seen())))
     }
 
     /// Says and journals a stall, and keeps it for the command's summary.
@@ -89,13 +89,13 @@ impl Migration<'_> {
 
 /// The question about a stall, if the policy asks it and `terms` do not answer it. Its id is that of the main table: the
 /// statements and their values differ from start to start.
-pub(super) fn open_question(stall: &Stall, terms: &Terms, policy: &Policy) -> Option<Question> {
-    let table = stall.tables.first().map_or("", String::as_str);
-    let id = hex::encode(&Sha256::digest(table)[..4]);
-    let is_given = terms.accepts(LARGE_WRITE_SET, &id);
-    let conditions = vec![(LARGE_WRITE_SET.to_owned(), stall.to_string())];
-    let must_ask = (policy.confirm_large_write_set || stall.needs_consent) && !stall.is_past && !is_given;
-    must_ask.then(|| Question { id, statement: "COMMIT".to_owned(), conditions })
+pub(super) fn open_question(stall: &Stall, terms: &Terms, policy: &Policy) -> Option<Inquiry> {
+    if stall.is_past || !(policy.confirm_large_write_set || stall.needs_consent) {
+        return None;
+    }
+    let subject = Subject::named(&[stall.tables.first().map_or("", String::as_str)]);
+    let question = terms.consent.require(Question::new(Risk::LargeWriteSet, &subject, stall.to_string())).err()?;
+    Some(Inquiry::new(&subject.id(), "COMMIT", vec![question]))
 }
 
 /// The size of a table or a view; `None` if the node has none of that name.

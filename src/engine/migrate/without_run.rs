@@ -6,21 +6,18 @@ use std::collections::BTreeSet;
 use super::tool_session::broken_session_failure;
 use crate::cluster::{ClusterError, Connector, Session};
 use crate::config::Settings;
+use crate::consent::Question;
 use crate::endpoint::{Change, Endpoint, Reply};
 use crate::engine::apply::context::tool_request::ClientSession;
 use crate::engine::apply::safeguard::speller::{NotDone, Request, Speller};
 use crate::engine::apply::safeguard::write_hold::{Exposed, WriteHold};
 use crate::failure::Failure;
-use crate::ordering::{CLUSTER_HANG, Form, can_hang, long_hang_warning};
+use crate::ordering::{Form, can_hang, long_hang_warning};
 use crate::plan::{NewTables, Plan};
 use crate::sql::TableName;
 
-/// A speller for the statements of this plan.
-pub(super) fn speller(settings: &Settings, plan: &Plan) -> Speller {
-    let mut speller = Speller::new(&settings.journal.database);
-    speller.accepts_hang = plan.accepts(CLUSTER_HANG);
-    speller
-}
+/// Asks whether a statement may be sent although the writes to its connected tables cannot be held, for this cause.
+pub(super) type MayHang<'a> = &'a dyn Fn(String) -> Result<(), Question>;
 
 /// Sends brief DDL in the client's session. The inner error says why it was not sent.
 pub(super) async fn send(
@@ -29,6 +26,7 @@ pub(super) async fn send(
     endpoint: &Endpoint,
     change: &Change,
     request: Request<'_>,
+    may_hang: MayHang<'_>,
 ) -> Result<Result<Reply, Failure>, Failure> {
     let node = endpoint.node();
     let client = ClientSession::new(&node.name, change.backend.clone());
@@ -40,7 +38,7 @@ pub(super) async fn send(
     loop {
         let reply = match ordered.form() {
             None => {
-                let hold = match hold_writes(connector, ordered.exposed.clone()).await {
+                let hold = match hold_writes(connector, ordered.exposed.clone(), may_hang).await {
                     Ok(hold) => hold,
                     Err(error) => return Ok(Err(error.into())),
                 };
@@ -61,7 +59,21 @@ pub(super) async fn send(
     }
 }
 
-pub(super) async fn hold_writes(connector: &Connector, exposed: Exposed) -> Result<WriteHold, ClusterError> {
+pub(super) async fn hold_writes(
+    connector: &Connector,
+    exposed: Exposed,
+    may_hang: MayHang<'_>,
+) -> Result<WriteHold, ClusterError> {
+    match lock(connector, exposed).await {
+        Err(ClusterError::WouldHang(cause)) => {
+            may_hang(cause)?;
+            lock(connector, Exposed::default()).await
+        }
+        held => held,
+    }
+}
+
+async fn lock(connector: &Connector, exposed: Exposed) -> Result<WriteHold, ClusterError> {
     let mut hold = Box::pin(WriteHold::open(connector, connector.nodes(), exposed)).await?;
     if let Err(error) = Box::pin(hold.lock()).await {
         hold.close().await;
@@ -74,7 +86,7 @@ pub(super) async fn hold_writes(connector: &Connector, exposed: Exposed) -> Resu
 pub(super) enum CallProtection {
     Hold(Exposed),
     /// Nothing does, for this reason.
-    Question(String),
+    None(String),
 }
 
 /// `can_hold`: the caller sends the CALL itself. Nobody writes yet to the tables that the migration has made (`new`).
@@ -86,14 +98,14 @@ pub(super) async fn protection_of_call(
     can_hold: bool,
 ) -> Result<CallProtection, Failure> {
     const IN_PROCEDURE_REASON: &str = "It stands in a procedure or a block, which `schema apply` can run safely.";
-    let mut speller = speller(settings, plan);
+    let mut speller = Speller::new(&settings.journal.database);
     let check = async |observer: &mut Session| {
         let (mut exposed, mut written, mut before) = (BTreeSet::new(), BTreeSet::new(), None);
         for statement in &plan.statements {
             let request = Request::of_migration(&statement.source.sql, &statement.source);
             let ordered = speller.spell_safely(observer, request).await?;
             if let Some(table) = ordered.unordered().first().filter(|_| statement.outlasts_quiet_time()) {
-                return Ok(CallProtection::Question(long_hang_warning(table)));
+                return Ok(CallProtection::None(long_hang_warning(table)));
             }
             exposed.extend(ordered.unordered().iter().cloned());
             if can_hang(statement.effect.kind) {
@@ -112,9 +124,9 @@ pub(super) async fn protection_of_call(
         written.extend(graph.written_with(targets.collect()));
         // The procedure itself would wait for a hold on a table that it changes.
         if let Some(table) = exposed.iter().find(|table| !can_hold || written.contains(*table)) {
-            return Ok(CallProtection::Question(long_hang_warning(table)));
+            return Ok(CallProtection::None(long_hang_warning(table)));
         }
-        let tables: Vec<TableName> = if speller.accepts_hang { Vec::new() } else { exposed.into_iter().collect() };
+        let tables: Vec<TableName> = exposed.into_iter().collect();
         Ok(CallProtection::Hold(Exposed { tables, why: IN_PROCEDURE_REASON.to_owned() }))
     };
     Ok(connector.observe(endpoint.node(), check).await?)

@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use super::tables::KnownTables;
 use crate::cluster::Connector;
 use crate::config::{BalancerKind, Settings};
+use crate::consent::{Question, Risk, SiteQuestion, Subject};
 use crate::ddl::Writes;
 use crate::ddl::model::{Catalog, Visibility};
 use crate::engine::usage::digests;
 use crate::plan::check::Finding;
-use crate::plan::check::site_answers::SiteQuestion;
-use crate::plan::{Plan, is_rejected_write};
+use crate::plan::{Plan, ShadowTable, is_rejected_write};
 use crate::reason_code::ReasonCode;
 use crate::sql::{Dialect, TableName, tokens};
 use crate::usage::query_for_display;
@@ -38,23 +38,28 @@ pub(super) async fn lost_insert_id(
     );
     let Some(query) = draws else {
         // The digests lack many writes, so only the site can say that there is no such one.
-        let question = SiteQuestion::InsertIds;
-        return (!question.is_answered(plan)).then(|| question.ask(plan, "insert-id", saw, ""));
+        let question = Question::about_site(&SiteQuestion::INSERT_IDS, saw);
+        return Finding::unless_answered("insert-id", plan, question);
     };
     let saw = format!("{saw} Seen lately: `{}`.", query_for_display(&query.text, dialect));
     let advice = "Such a client must ask by SELECT LAST_INSERT_ID(), which stays right.";
-    Some(Finding::harm("insert-id", plan, ReasonCode::InsertIdLost, saw, advice))
+    let subject = Subject::named(&[&query.text]);
+    Some(Finding::harm("insert-id", plan, Question::new(Risk::InsertIdLost, &subject, saw).safer(advice)))
 }
 
 /// A table without a key has its rows in the order of their insertion, and the server numbers them so. A copy cannot read that order.
-pub(super) fn lost_row_order(plan: &Plan) -> Option<Finding> {
-    let mut copies = plan.statements.iter().flat_map(|statement| statement.shadow_tables());
-    let table = &copies.find(|copy| copy.rows.keyless.is_some())?.table;
+pub(super) fn lost_row_orders(plan: &Plan) -> impl Iterator<Item = Finding> {
+    let copies = plan.statements.iter().flat_map(|statement| statement.shadow_tables());
+    copies.filter(|copy| copy.rows.keyless.is_some()).filter_map(|copy| lost_row_order(plan, copy))
+}
+
+fn lost_row_order(plan: &Plan, copy: &ShadowTable) -> Option<Finding> {
+    let (table, subject) = (&copy.table, plan.statement(copy.statement)?.source.subject());
     let saw = format!(
         "The copy numbers the rows of {table} along an index. The plain statement numbers them in the order of their insertion."
     );
     let advice = "If that order matters, use `--method toi`, which stalls all writes.";
-    Some(Finding::harm("row-order", plan, ReasonCode::RowOrder, saw, advice))
+    Some(Finding::harm("row-order", plan, Question::new(Risk::ValuesChange, &subject, saw).safer(advice)))
 }
 
 fn sets_insert_id(sql: &str, dialect: Dialect) -> bool {

@@ -4,15 +4,15 @@ use std::collections::BTreeSet;
 
 use crate::cluster::facts::{find_table_being_written, table_graph};
 use crate::cluster::{Connector, Node};
+use crate::consent::Risk;
 use crate::ddl::Reason;
 use crate::ddl::ast::Kind;
 use crate::lint::in_plan::server_bug;
-use crate::ordering::{CLUSTER_HANG, Ddl, TableGraph, hang_warning, long_hang_warning};
+use crate::ordering::{Ddl, TableGraph, hang_warning, long_hang_warning};
 use crate::plan::check::has_privilege;
 use crate::plan::facts::{NodeFacts, NodeObservation, TableName, seen_nodes};
 use crate::plan::{Analysis, Hang, Level, Method, Named, Plan, SWAP_BACK_TABLE_PREFIX};
 use crate::quirk::Quirk;
-use crate::reason_code::ReasonCode;
 
 /// Reads the graph from the first node that answers, if a statement needs it. An error is left to the run, which reads
 /// the same.
@@ -103,7 +103,7 @@ pub(super) async fn rule_out_hanging_methods(
         if let (true, Some(writer), None) =
             (planned.rolls_in_service(), connections.trigger_writers.first(), &connections.hang)
         {
-            let reason = Reason::new(ReasonCode::ClusterHang, conversion_hang_warning(writer));
+            let reason = Reason::of_harm(Risk::ClusterHang, conversion_hang_warning(writer));
             connections.hang = Some(Hang { method: planned.method(), reason, may_roll });
             ruled_out = true;
         }
@@ -114,7 +114,7 @@ pub(super) async fn rule_out_hanging_methods(
         let written = connector.observe(node, async |session| find_table_being_written(session, exposed).await).await;
         let long = exposed.first().filter(|_| planned.outlasts_quiet_time()).map(long_hang_warning);
         if let Some(warning) = written.ok().flatten().as_ref().map(hang_warning).or(long) {
-            let reason = Reason::new(ReasonCode::ClusterHang, warning);
+            let reason = Reason::of_harm(Risk::ClusterHang, warning);
             connections.hang = Some(Hang { method: planned.method(), reason, may_roll });
             ruled_out = true;
         }
@@ -128,7 +128,7 @@ fn conversion_hang_warning(writer: &TableName) -> String {
     format!(
         "A trigger of {writer} can write to its table. While only some nodes have converted that table, a write to {writer} can hang \
          the whole cluster, even if the trigger changes no row. Convert it on all nodes at once with `--method toi`, or drop the \
-         trigger for that time. If nobody writes to {writer} meanwhile, add --accept {CLUSTER_HANG}."
+         trigger for that time. As it is, it is safe only if nobody writes to {writer} meanwhile."
     )
 }
 

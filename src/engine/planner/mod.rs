@@ -53,11 +53,12 @@ use tables::KnownTables;
 
 use crate::cluster::Connector;
 use crate::config::Settings;
+use crate::consent::Consent;
 use crate::ddl::ServerProfile;
 use crate::ddl::model::Catalog;
 use crate::failure::Failure;
 use crate::migration::{Direction, FileSummary, Text, Unreadable};
-use crate::plan::check::{Finding, Stage, Verdict, would_never_catch_up};
+use crate::plan::check::{Finding, Stage, would_never_catch_up};
 use crate::plan::files::planned::PlannedFiles;
 use crate::plan::{
     Analyzer, LateWatch, Named, NewNames, Override, Plan, PlannedStatement, Rates, SwapBack, named_in_plan, reanalyze,
@@ -80,8 +81,8 @@ pub struct Request {
     /// Whether files that have run are left out.
     pub once: Once,
     pub wanted: Override,
-    /// The codes that the user accepted.
-    pub accepted: Vec<String>,
+    /// The user's answers.
+    pub consent: Consent,
     /// The timeout for the row checks of one statement.
     pub check_timeout: Duration,
     /// `--values`: samples of a failed row check show values, and not only keys.
@@ -148,7 +149,7 @@ impl Request {
             tenants: Tenants::default(),
             once: Once::No,
             wanted,
-            accepted: Vec::new(),
+            consent: Consent::NONE,
             check_timeout: CHECK_TIMEOUT,
             shows_values: false,
             to_run: true,
@@ -184,7 +185,7 @@ pub struct Planned {
 /// The user's options that affect planning.
 struct Choices<'a> {
     wanted: Override,
-    accepted: &'a [String],
+    consent: &'a Consent,
     check_timeout: Duration,
     shows_values: bool,
     stage: Stage,
@@ -207,14 +208,14 @@ pub fn plan<'a>(
     request: &'a Request,
 ) -> LocalBoxFuture<'a, Result<Planned, Failure>> {
     Box::pin(async move {
-        let Request { wanted, ref accepted, check_timeout, way, carried, ref swaps_back, keeps_values, .. } = *request;
+        let Request { wanted, ref consent, check_timeout, way, carried, ref swaps_back, keeps_values, .. } = *request;
         let stage = if request.to_run { Stage::BeforeRun } else { Stage::Plan };
         let planning = Planning::observe(
             connector,
             settings,
             Choices {
                 wanted,
-                accepted,
+                consent,
                 check_timeout,
                 shows_values: request.shows_values,
                 stage,
@@ -271,7 +272,7 @@ pub fn plan<'a>(
 
 /// Plans a saved plan's statements again on the cluster as it is now, to find out whether it is stale. Reads only.
 ///
-/// `accepted` are the codes that were accepted since, besides those in the plan.
+/// `consent` has the answers that were given since, besides those in the plan.
 ///
 /// # Errors
 /// Too little can be seen (exit 4).
@@ -279,14 +280,14 @@ pub(crate) fn recheck<'a>(
     connector: &'a Connector,
     settings: &'a Settings,
     saved: &'a Plan,
-    accepted: &'a [String],
+    consent: &'a Consent,
 ) -> LocalBoxFuture<'a, Result<Planned, Failure>> {
     Box::pin(async move {
-        let accepted: Vec<String> = saved.accepted.iter().chain(accepted).cloned().collect();
+        let consent = saved.accepted.clone().and(consent);
         let check_timeout = saved.check_timeout.unwrap_or(CHECK_TIMEOUT);
         let choices = Choices {
             wanted: saved.wanted,
-            accepted: &accepted,
+            consent: &consent,
             check_timeout,
             shows_values: false,
             stage: Stage::BeforeRun,
@@ -355,7 +356,7 @@ fn decide<'a>(
             }
             if plan.rolls() && staying.is_none() {
                 staying = planning.obstacle_to_drains(&plan, &findings).await;
-                if let Some(finding) = staying.as_ref().filter(|finding| finding.verdict == Verdict::Failed) {
+                if let Some(finding) = staying.as_ref().filter(|finding| finding.is_obstacle()) {
                     let why = match finding.check == writer::DRAIN_CHECK {
                         true => "A node cannot be drained",
                         false => "Clients would not leave a drained node",

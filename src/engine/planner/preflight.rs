@@ -7,8 +7,8 @@ use super::cluster_state::rolling;
 use super::writer;
 use crate::cluster::{Connector, facts};
 use crate::config::Settings;
+use crate::consent::{Question, Risk, Subject};
 use crate::failure::Failure;
-use crate::ordering::CLUSTER_HANG;
 use crate::plan::check::{CheckInput, Finding, Stage, Verdict};
 use crate::plan::facts::{NodeObservation, TableName, seen_nodes};
 use crate::plan::{Plan, Situation, build, check};
@@ -48,13 +48,17 @@ pub(super) async fn run_stage_checks(
 /// (`sp_head.cc`). Under conflicts a node then soon commits nothing more (seen on 10.11.19, with any trigger that writes).
 /// A client's unit cannot be read.
 async fn triggers_beside_streaming(connector: &Connector, plan: &Plan) -> Option<Finding> {
-    if !plan.adds_triggers() || plan.accepts(CLUSTER_HANG) || !facts::streaming::is_in_use(connector).await {
+    if !plan.adds_triggers()
+        || plan.accepted.allows(Risk::ClusterHang, &Subject::CLUSTER)
+        || !facts::streaming::is_in_use(connector).await
+    {
         return None;
     }
     let saw = "Clients use streaming replication, and the run needs triggers. By a server bug, a client that streams by \
                statements (`wsrep_trx_fragment_unit`) can hang the whole cluster in a trigger.";
-    let advice = format!("Pause these clients until the run has ended, or take the risk: --accept {CLUSTER_HANG}.");
-    Some(Finding::new("streaming", Verdict::Failed, saw, advice))
+    let question =
+        Question::new(Risk::ClusterHang, &Subject::CLUSTER, saw).safer("Pause these clients until the run has ended.");
+    Some(Finding::harm("streaming", plan, question))
 }
 
 /// The failure that findings mean for a command that wants to change something; `None` when all of them passed.
@@ -68,13 +72,21 @@ pub fn failure(findings: &[Finding]) -> Option<Failure> {
         _ if only_asks => Failure::refused(format!("The run needs your answer. {saw} Nothing was changed.")),
         _ => Failure::refused(format!("The cluster is not ready for a schema change: {saw} Nothing was changed.")),
     };
-    if !first.advice.is_empty() {
-        failure = failure.hint(first.advice.clone());
-    }
+    // The advice on all questions comes together, at the end.
+    let questions: Option<Vec<Question>> = bad.iter().map(|finding| finding.question.clone()).collect();
+    let advice_of = |finding: &Finding| match (&questions, &finding.question) {
+        (Some(_), Some(question)) => question.safer.clone(),
+        _ => finding.advice.clone(),
+    };
+    failure.hints.extend(Some(advice_of(first)).filter(|advice| !advice.is_empty()));
     for finding in rest {
-        failure = failure.hint(format!("Also [{}]: {} {}", finding.check, finding.saw, finding.advice));
+        failure = failure.hint(format!("Also [{}]: {} {}", finding.check, finding.saw, advice_of(finding)).trim_end());
     }
-    Some(if only_asks { failure } else { failure.next("schema status") })
+    Some(match questions {
+        Some(questions) => failure.asking(questions),
+        None if only_asks => failure,
+        None => failure.next("schema status"),
+    })
 }
 
 /// The findings that would hold up any schema change now: the checks of the cluster that need no statement.

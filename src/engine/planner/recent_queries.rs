@@ -3,16 +3,15 @@
 use super::tables::KnownTables;
 use crate::cluster::Connector;
 use crate::config::Settings;
+use crate::consent::Risk;
 use crate::ddl::Reason;
 use crate::engine::usage::{Digests, digests, needles};
 use crate::plan::{Analysis, taken};
-use crate::reason_code;
 use crate::reason_code::ReasonCode;
 use crate::usage::{Finder, MatchingQuery, Thing, Use, Wanted};
 
-/// The codes of the conditions under which a roll is safe only if no query uses a certain column meanwhile.
-const UNUSED_COLUMN_CODES: &[&str] =
-    &[reason_code::DROPPED_COLUMN_UNUSED, reason_code::NEW_COLUMN_UNUSED, reason_code::RENAMED_COLUMN_UNUSED];
+/// The conditions under which a roll is safe only if no query uses a certain column meanwhile.
+const UNUSED_COLUMN_RISKS: &[Risk] = &[Risk::DroppedColumnUnused, Risk::NewColumnUnused, Risk::RenamedColumnUnused];
 
 /// The most queries that are listed for one statement.
 const MAX_QUERIES_LISTED: usize = 3;
@@ -39,7 +38,7 @@ pub(super) async fn annotate(
                 .compatibility
                 .conditions
                 .iter()
-                .any(|condition| UNUSED_COLUMN_CODES.contains(&condition.code.as_str()))
+                .any(|condition| condition.risk().is_some_and(|risk| UNUSED_COLUMN_RISKS.contains(&risk)))
             {
                 let table = analysis.effect.tables.first();
                 things.extend(
@@ -69,7 +68,7 @@ pub(super) async fn annotate(
             analysis.judgement.reasons.push(Reason::new(ReasonCode::QueriesUseIt, summary.clone()));
         }
         for condition in &mut analysis.methods.rolling.compatibility.conditions {
-            if UNUSED_COLUMN_CODES.contains(&condition.code.as_str()) {
+            if condition.risk().is_some_and(|risk| UNUSED_COLUMN_RISKS.contains(&risk)) {
                 condition.text = format!("{} {summary}", condition.text);
             }
         }

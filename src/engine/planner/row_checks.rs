@@ -7,10 +7,12 @@ use futures_util::stream::{self, StreamExt as _};
 use super::Choices;
 use crate::cluster::{ClusterError, Connector, Rows, Session};
 use crate::config::Node;
+use crate::consent::Risk;
 use crate::ddl::Reason;
 use crate::engine::scratch::session;
-use crate::plan::{Analysis, DataCheck, Keyless, Method, Plan, ROWS_UNCHECKED, Values, side_effect};
+use crate::plan::{Analysis, DataCheck, Keyless, Method, Plan, Values, side_effect};
 use crate::reason_code::ReasonCode;
+use crate::reason_code::RowDefect;
 
 /// The reason code for values that fit only one of the two schemas. It rules out a roll, but no other method.
 const MISFIT: &str = "rows-misfit";
@@ -82,7 +84,7 @@ pub(super) async fn run_row_checks(
     .buffered(MAX_CONCURRENT_CHECKS)
     .collect()
     .await;
-    let accepted = wish.accepted.iter().any(|code| code == ROWS_UNCHECKED);
+    let accepted = wish.consent.allows(Risk::RowsUnchecked, &analysis.source.subject());
     let (mut found, mut misfit) = (Vec::new(), None);
     for check in analysis.data.data_checks.iter().filter(|_| !accepted) {
         found.extend(does(check).map(|does| unanswerable_check_reason(check, &format!("the question {does}"))));
@@ -226,17 +228,20 @@ fn offending_rows_reason(check: &DataCheck, rows: &Rows, wish: &Choices<'_>) -> 
         wish.samples(rows, check.key_columns),
         check.all
     );
-    Reason::of_statement(format!("rows-{}", check.code.as_str()), text)
+    match check.code {
+        RowDefect::Altered => Reason::of_harm(Risk::ValuesChange, text),
+        defect => Reason::of_statement(format!("rows-{}", defect.as_str()), text),
+    }
 }
 
 /// The reason for a row check that today's rows cannot answer.
 fn unanswerable_check_reason(check: &DataCheck, why: &str) -> Reason {
     let text = format!(
         "It is unknown whether there will be {}, because {why}, and today's rows cannot show it. Run the \
-         statements before it first and plan the rest then, or add --accept {ROWS_UNCHECKED}.",
+         statements before it first and plan the rest then.",
         check.what
     );
-    Reason::new(ReasonCode::RowsUnchecked, text)
+    Reason::of_harm(Risk::RowsUnchecked, text)
 }
 
 fn unfinished_check_reason(what: &str, sql: &str, error: &ClusterError, wish: &Choices) -> Reason {
@@ -246,10 +251,10 @@ fn unfinished_check_reason(what: &str, sql: &str, error: &ClusterError, wish: &C
         error.to_string().trim_end_matches('.').to_owned()
     };
     let text = format!(
-        "It is unknown whether there are {what}: {why}. Allow more time with --check-timeout, check yourself \
-         ({sql}), or add --accept {ROWS_UNCHECKED}."
+        "It is unknown whether there are {what}: {why}. Allow more time with --check-timeout, or check \
+         yourself: {sql}"
     );
-    Reason::new(ReasonCode::RowsUnchecked, text)
+    Reason::of_harm(Risk::RowsUnchecked, text)
 }
 
 impl Choices<'_> {

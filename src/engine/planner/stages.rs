@@ -17,6 +17,7 @@ use super::{
 use crate::cluster::facts::written::written_among;
 use crate::cluster::{ClusterError, Connector, Node, Session, quote_name};
 use crate::config::Settings;
+use crate::consent::Risk;
 use crate::ddl::model::Catalog;
 use crate::ddl::{Reason, ServerProfile};
 use crate::engine::scratch::expand_calls::expand_calls;
@@ -33,9 +34,9 @@ use crate::plan::roll_order::BYPASS_CHECK;
 use crate::plan::script::spellings::note_spellings;
 use crate::plan::setup_notes::CHANGE_ACCOUNT_ADVICE;
 use crate::plan::{
-    Analysis, Analyzer, Keeping, LateWatch, NO_BALANCER, Named, PURGE_STOPS, Plan, PlannedStatement, RevertibleSwap,
-    Situation, TableGuards, UnqualifiedName, WantedWatch, accounts, build, defer_null_checks, defer_row_checks,
-    drop_accepted_orphan_checks, drop_refused_advice, note_batch_starts, note_implicit_definer,
+    Analysis, Analyzer, Keeping, LateWatch, Named, Plan, PlannedStatement, RevertibleSwap, Situation, TableGuards,
+    UnqualifiedName, WantedWatch, accounts, build, defer_null_checks, defer_row_checks, drop_accepted_orphan_checks,
+    drop_refused_advice, note_batch_starts, note_implicit_definer,
 };
 use crate::reason_code::ReasonCode;
 use crate::reason_code::RowDefect;
@@ -159,12 +160,10 @@ impl<'a> Planning<'a> {
         Situation {
             rates: self.cluster.rates,
             rolling: rolling(&self.cluster.nodes),
-            against_roll: (self.settings.balancers.is_empty()
-                && !self.choices.accepted.iter().any(|it| it == NO_BALANCER))
-            .then_some("No load balancer is configured"),
+            against_roll: self.settings.balancers.is_empty().then_some("No load balancer is configured"),
             nodes: &self.cluster.order,
             wanted: self.choices.wanted,
-            accepted: self.choices.accepted,
+            consent: Some(self.choices.consent),
             sizes,
             memory: smallest_buffer_pool(&self.cluster.nodes),
             revertible_swaps: self.revertible_swaps.as_deref().unwrap_or_default(),
@@ -246,7 +245,7 @@ impl<'a> Planning<'a> {
     ) -> Obstacles {
         defer_row_checks(analyses, &tables.sizes);
         defer_null_checks(analyses, self.choices.late_watches);
-        drop_accepted_orphan_checks(analyses, self.choices.accepted);
+        drop_accepted_orphan_checks(analyses, self.choices.consent);
         let mut obstacles = Obstacles::default();
         let situation = self.situation(&tables.sizes);
         for analysis in analyses.iter_mut().filter(|it| it.is_valid_change()) {
@@ -255,7 +254,8 @@ impl<'a> Planning<'a> {
                 continue;
             }
             self.connector.report_wait(format!("checking whether statement {} can run on the rows", analysis.index));
-            if self.choices.keeps_values {
+            if self.choices.keeps_values && !self.choices.consent.allows(Risk::ValuesChange, &analysis.source.subject())
+            {
                 row_checks::demand_exact_values(analysis);
             }
             // Swapping a kept original table back converts no rows.
@@ -287,7 +287,7 @@ impl<'a> Planning<'a> {
         analyses: &mut [Analysis],
         obstacles: &mut Obstacles,
     ) {
-        dependents::annotate(tables, analyses, &mut obstacles.of_statements, self.choices.accepted);
+        dependents::annotate(tables, analyses, &mut obstacles.of_statements, self.choices.consent);
         recent_queries::annotate(self.connector, self.settings, tables, analyses).await;
     }
 
@@ -304,7 +304,7 @@ impl<'a> Planning<'a> {
             obstacles.of_statements.entry(index).or_default().push(reason);
         }
         if let Some(analysis) = virtual_index::first_risky_statement(all, analyses)
-            && !self.choices.accepted.iter().any(|code| code == PURGE_STOPS)
+            && !self.choices.consent.allows(Risk::PurgeStops, &analysis.source.subject())
         {
             obstacles.of_statements.entry(analysis.index).or_default().push(virtual_index::obstacle());
         }
@@ -363,8 +363,8 @@ impl<'a> Planning<'a> {
         }
         shadow_table::family::suggest_rewritten_file(self.defining.0, self.defining.1, &mut plan).await;
         shadow_table::preflight::warn(&mut plan, nodes, account);
-        drop_refused_advice(&mut plan, |wanted, accepted| {
-            build(analyses.clone(), &Situation { wanted, accepted, ..situation })
+        drop_refused_advice(&mut plan, |wanted, consent| {
+            build(analyses.clone(), &Situation { wanted, consent: Some(consent), ..situation })
         });
         warn_in(&mut plan, &tables.before, &self.settings.lint);
         connections::name_old_server(&mut plan, &analyses);
@@ -391,7 +391,7 @@ impl<'a> Planning<'a> {
             written.unwrap_or_else(|_| tables.into_keys().collect())
         }))
         .await;
-        plan.ask_about_harms();
+        plan.ask_late_questions();
         Plan { check_timeout: Some(self.choices.check_timeout), ..plan }
     }
 
@@ -449,7 +449,7 @@ impl<'a> Planning<'a> {
         findings.extend(tenants::differences(plan, &tables.definitions));
         findings.extend(writer::findings(connector, settings, plan, self.choices.aside).await);
         findings.extend(Box::pin(client_traps::lost_insert_id(connector, settings, tables, plan)).await);
-        findings.extend(client_traps::lost_row_order(plan));
+        findings.extend(client_traps::lost_row_orders(plan));
         findings.extend(client_traps::stale_column_names(settings, tables));
         // A node that is not ready explains this error, and has a finding of its own.
         if let Err(error) = &self.revertible_swaps
@@ -482,11 +482,19 @@ impl<'a> Planning<'a> {
         if let Some(finding) = Box::pin(obstacle).await {
             return Some(finding);
         }
-        if let Some(finding) = Box::pin(writer::named_lock_holders(self.connector, plan, aside)).await {
-            return Some(finding);
+        let locks = Box::pin(writer::named_lock_holders(self.connector, plan, aside)).await;
+        if locks.as_ref().is_some_and(|finding| finding.is_question) {
+            return locks;
         }
         let to_run = is_before_run && carried.is_none() && plan.refused().next().is_none();
-        Box::pin(writer::staying_clients(self.connector, self.settings, plan, to_run, aside)).await
+        let staying = Box::pin(writer::staying_clients(self.connector, self.settings, plan, to_run, aside)).await;
+        // An answer lets a roll go on that has no alternative, and takes no other statement from its copy.
+        let answered =
+            locks.or_else(|| findings.iter().find(|it| it.check == BYPASS_CHECK && it.is_obstacle()).cloned());
+        match staying {
+            Some(finding) if finding.is_obstacle() => Some(finding),
+            other => answered.or(other),
+        }
     }
 
     /// Whether the roll that builds a plan's indexes can run as things are. It only saves time, so it is never the

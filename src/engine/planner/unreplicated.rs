@@ -7,13 +7,13 @@ use super::Choices;
 use super::tables::KnownTables;
 use crate::cluster::facts::{Tables, tables};
 use crate::cluster::{ClusterError, Connector, Node, Session, quote_name};
+use crate::consent::{Risk, Subject};
 use crate::ddl::Reason;
 use crate::ddl::ast::{BaseType, Kind};
 use crate::ddl::model::{Column, Table};
 use crate::plan::facts::{NodeObservation, TableName, format_node_groups, seen_nodes};
 use crate::plan::{
-    Analysis, ROWS_UNCHECKED, SchemaSoFar, StatementRole, is_unreplicated, not_replicated, why_wsrep_mode_refuses,
-    zones_differ,
+    Analysis, SchemaSoFar, StatementRole, is_unreplicated, not_replicated, why_wsrep_mode_refuses, zones_differ,
 };
 use crate::reason_code::ReasonCode;
 use crate::text::shell_word;
@@ -70,7 +70,11 @@ pub(super) async fn obstacles(
             let today = seen.before.table(Some(&name.database), &name.table).table();
             let Some(table) = today.filter(|table| is_unreplicated(&table.options.engine)) else { continue };
             if !SYSTEM_DATABASES.contains(&name.database.as_str()) && compared.insert(name.clone()) {
-                found.extend(differences(connector, &name, table, choices).await.map(|why| (analysis.index, why)));
+                found.extend(
+                    differences(connector, &name, table, &analysis.source.subject(), choices)
+                        .await
+                        .map(|why| (analysis.index, why)),
+                );
             }
         }
         schema.follow(analysis);
@@ -109,7 +113,13 @@ fn copied_source_tables(analysis: &Analysis, schema: &SchemaSoFar) -> Vec<TableN
 }
 
 /// Compares a table's checksum on all nodes. Returns a reason if the rows differ, or could not be compared.
-async fn differences(connector: &Connector, name: &TableName, table: &Table, choices: &Choices<'_>) -> Option<Reason> {
+async fn differences(
+    connector: &Connector,
+    name: &TableName,
+    table: &Table,
+    subject: &Subject<'_>,
+    choices: &Choices<'_>,
+) -> Option<Reason> {
     connector.report_wait(format!("comparing the rows of {name} on all nodes"));
     let sql = checksum(name, table);
     let ask = async |session: &mut Session| session.ask(&sql, choices.check_timeout).await?.scalar::<String>();
@@ -117,13 +127,13 @@ async fn differences(connector: &Connector, name: &TableName, table: &Table, cho
     for (node, answer) in connector.nodes().iter().zip(connector.observe_all(ask).await) {
         match answer {
             Ok(sum) => sums.entry(sum.unwrap_or_default()).or_default().push(&node.name),
-            Err(_) if choices.accepted.iter().any(|code| code == ROWS_UNCHECKED) => {}
+            Err(_) if choices.consent.allows(Risk::RowsUnchecked, subject) => {}
             Err(error) => {
                 let text = format!(
                     "It is unknown whether all nodes hold the same rows in {name}: {error} Allow more time with \
-                     --check-timeout, or add --accept {ROWS_UNCHECKED}."
+                     --check-timeout."
                 );
-                return Some(Reason::new(ReasonCode::RowsUnchecked, text));
+                return Some(Reason::of_harm(Risk::RowsUnchecked, text));
             }
         }
     }

@@ -3,12 +3,12 @@
 //! Any DDL in TOI since a node's start may have killed a purge thread there. The server shows that nowhere, and no
 //! counter tells such DDL from that of a rehearsal or a roll. So only the user can know that the nodes are fresh.
 
+use crate::consent::Risk;
 use crate::ddl::Reason;
 use crate::ddl::model::Table;
+use crate::plan::Analysis;
 use crate::plan::facts::{NodeObservation, seen_nodes};
-use crate::plan::{Analysis, PURGE_STOPS};
 use crate::quirk::Quirk;
-use crate::reason_code::ReasonCode;
 
 /// The statement after which a killed purge thread would begin to do harm.
 pub(super) fn first_risky_statement<'a>(nodes: &[NodeObservation], analyses: &'a [Analysis]) -> Option<&'a Analysis> {
@@ -23,10 +23,8 @@ pub(super) fn first_risky_statement<'a>(nodes: &[NodeObservation], analyses: &'a
 }
 
 pub(super) fn obstacle() -> Reason {
-    let text = format!(
-        "It adds the cluster's first index on a virtual column, or UNIQUE key USING HASH. On this server (MDEV-41450), \
-         earlier DDL may have killed a purge thread. With such an index, purge then stops and memory fills up. Upgrade \
-         the nodes, or restart each and then add --accept {PURGE_STOPS}."
-    );
-    Reason::new(ReasonCode::PurgeStops, text)
+    let text = "It adds the cluster's first index on a virtual column, or UNIQUE key USING HASH. On this server (MDEV-41450), \
+                earlier DDL may have killed a purge thread. With such an index, purge then stops and memory fills up. Upgrade \
+                the nodes, or restart each before you go on.";
+    Reason::of_harm(Risk::PurgeStops, text)
 }

@@ -8,6 +8,7 @@ use super::platform;
 use crate::balancer::{Client, Fleet, Traffic, Trouble, by_user_and_host};
 use crate::cluster::{ClusterError, Connector, Node, Session};
 use crate::config::Settings;
+use crate::consent::{Question, Risk, SiteQuestion, Subject};
 use crate::engine::runtime::named_locks;
 use crate::engine::runtime::pools::{clients_that_stay, writing_clients};
 use crate::engine::runtime::process_list::ProcessList;
@@ -15,11 +16,9 @@ use crate::engine::runtime::signals::Stop;
 use crate::engine::runtime::wait::Wait;
 use crate::engine::runtime::{away, drain};
 use crate::join::join_all;
-use crate::plan::check::site_answers::SiteQuestion;
 use crate::plan::check::{Finding, Verdict};
 use crate::plan::facts::{NodeObservation, seen_node};
-use crate::plan::{AfterDrainTimeout, Failover, Method, NO_BALANCER, Override, Plan, Writer, roll_order};
-use crate::reason_code::ReasonCode;
+use crate::plan::{AfterDrainTimeout, Failover, Method, Override, Plan, Writer, roll_order};
 
 /// The timeout for the balancers. It can be short: only a roll needs them, and it asks again.
 const BALANCER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -194,7 +193,8 @@ pub(super) async fn staying_clients(
     let is_proof = to_run && only_waits;
     let time = if is_proof { policy.drain_timeout } else { SAMPLE };
     // Where the user has chosen the roll, its first drain finds a pool that is on all nodes. The writer's comes last.
-    let watches_all = only_waits && plan.wanted != Override::Rsu && !plan.accepts(NO_BALANCER);
+    let watches_all =
+        only_waits && plan.wanted != Override::Rsu && !plan.accepted.allows(Risk::NoBalancer, &Subject::CLUSTER);
     // The kept session of a rehearsal would count as a client.
     connector.close_kept_sessions().await;
     connector.report_wait("watching whether the clients renew their connections");
@@ -225,10 +225,7 @@ pub(super) async fn staying_clients(
 
 /// The finding for clients that would lose a named lock by a drain. `aside` lists sessions that are no clients.
 pub(super) async fn named_lock_holders(connector: &Connector, plan: &Plan, aside: &[(String, u64)]) -> Option<Finding> {
-    let (question, mut is_hidden) = (SiteQuestion::NamedLocks, false);
-    if plan.accepts(question.code()) {
-        return None;
-    }
+    let mut is_hidden = false;
     for (node, seen) in connector.nodes().iter().zip(connector.observe_all(named_locks::holders).await) {
         let Ok(Some(threads)) = seen else {
             is_hidden = true;
@@ -240,13 +237,16 @@ pub(super) async fn named_lock_holders(connector: &Connector, plan: &Plan, aside
                 "Thread {thread} on {} holds a lock by GET_LOCK. During a roll, a second client could take it on another node.",
                 node.name
             );
-            return Some(Finding::harm(DRAIN_CHECK, plan, ReasonCode::LockReleased, saw, "Let that job end first."));
+            let question = Question::new(Risk::LockReleased, &Subject::CLUSTER, saw).safer("Let that job end first.");
+            return Some(Finding::harm(DRAIN_CHECK, plan, question));
         }
     }
     let saw = "A drain closes idle connections, and the servers do not show whether one holds a lock by GET_LOCK.";
     let otherwise = "After INSTALL SONAME 'metadata_lock_info', the plan looks itself.";
-    let is_open = is_hidden && plan.policy.closes_connections() && !question.is_answered(plan);
-    is_open.then(|| question.ask(plan, DRAIN_CHECK, saw, otherwise))
+    if !is_hidden || !plan.policy.closes_connections() {
+        return None;
+    }
+    Finding::unless_answered(DRAIN_CHECK, plan, Question::about_site(&SiteQuestion::NAMED_LOCKS, saw).safer(otherwise))
 }
 
 fn threads_on(node: &str, sessions: &[(String, u64)]) -> Vec<u64> {

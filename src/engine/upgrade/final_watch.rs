@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::runner::Runner;
-use super::steps::ERROR_LOG_ACCEPT_CODE;
 use crate::cluster::facts::glance_all;
+use crate::consent::Risk;
 use crate::engine::runtime::wait::Wait;
 use crate::event::UpgradeEvent;
 use crate::plan::check::faults;
@@ -64,12 +64,12 @@ impl Runner<'_> {
             };
             let bad: Vec<_> = read_log(&log).bad.into_iter().filter(|bad| bad.severity == Severity::Stop).collect();
             if let Some(line) = bad.first()
-                && !self.plan.accepts(ERROR_LOG_ACCEPT_CODE)
-            {
-                let reason = format!(
-                    "The error log of {} says: {} ({}). If that is settled, resume with `--accept {ERROR_LOG_ACCEPT_CODE}`.",
+                && let cause = format!(
+                    "The error log of {} says: {} ({}). Resume only if that is settled.",
                     node.name, line.meaning, line.line
-                );
+                )
+                && let Err(reason) = self.require(Risk::ErrorLog, &node.name, cause)
+            {
                 return StepResult::Failed { reason, serving: true };
             }
             unread.extend(bad.first().map(|line| format!("the log of {} says that {}", node.name, line.meaning)));

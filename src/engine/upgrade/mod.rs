@@ -37,7 +37,7 @@
 //! |---|---|
 //! | a server of that version, the provider, and the script of `wsrep_sst_method` | refused |
 //! | each loaded plugin, and each compression library that a table or `innodb_compression_algorithm` needs | refused |
-//! | each command that the replaced packages have today | refused, unless you add `--accept lost-commands` |
+//! | each command that the replaced packages have today | the question `lost-commands` |
 //!
 //! If another package of that version holds what is missing, it is installed too: `mariadb-client-compat` for `mysqldump`, say,
 //! or `mariadb-server-galera` for the scripts.
@@ -90,6 +90,7 @@ use crate::cluster::facts::glance_all;
 use crate::cluster::journal::{NewRun, RunRow};
 use crate::cluster::{ClusterError, Connector};
 use crate::config::{BalancerKind, Settings};
+use crate::consent::{Consent, Risk, advice};
 use crate::event::{Event, EventSink, UpgradeEvent};
 use crate::failure::{ExitCode, Failure};
 use crate::plan::check::{Finding, Verdict, faults, sentences};
@@ -113,7 +114,7 @@ pub struct Options {
     pub provider: bool,
     pub reboot: bool,
     pub only: Option<String>,
-    pub accept: Vec<String>,
+    pub accept: Consent,
     /// `--confirm-each`: how the operator is asked.
     pub confirm: Option<Confirm>,
     /// `--watch`. If a resumed run omits it, the original duration applies.
@@ -333,7 +334,7 @@ impl<'a> Upgrader<'a> {
                 ),
             ));
         };
-        plan.accepted.extend(options.accept.iter().cloned());
+        plan.accepted = plan.accepted.and(&options.accept);
         let order =
             Vec::from_iter(plan.nodes.iter().map(|node| node.name.clone()).filter(|it| plan.target.includes(it)));
         let seen = runner::observe_node_progress(&self.connector, &self.hosts, &plan.target, &record).await;
@@ -442,13 +443,17 @@ pub fn refuse(plan: &UpgradePlan) -> Result<(), Failure> {
     };
     let mut failure = Failure::new(code, format!("The {} was not begun, and nothing was changed:", plan.noun()));
     for check in plan.obstacles() {
-        let accept = if check.acceptable { format!(" (--accept {})", check.code) } else { String::new() };
-        failure = failure.hint(format!("{}: {}{accept}", check.code, check.text));
+        failure = failure.hint(format!("{}: {}", check.code, check.text));
     }
-    if plan.obstacles().any(|check| check.code == crate::upgrade::READ_ONLY_CHANGES_CODE) {
-        let all = plan.checks.iter().filter(|check| check.code == crate::upgrade::SETTINGS_CHANGE_CODE);
+    if plan.obstacles().any(|check| check.code == Risk::ReadOnlyChanges.code()) {
+        let all = plan.checks.iter().filter(|check| check.code == Risk::SettingsChange.code());
         failure = all.map(|check| check.text.clone()).fold(failure, Failure::hint);
     }
+    let questions = plan.questions();
+    if questions.len() == plan.obstacles().count() {
+        return Err(failure.asking(questions));
+    }
+    failure.hints.extend(advice::sentences(&questions));
     Err(failure.next("schema upgrade plan"))
 }
 

@@ -6,17 +6,15 @@ use super::hosts::Command;
 use super::observe;
 use super::runner::Runner;
 use super::steps::StepNote;
+use crate::consent::Risk;
 use crate::event::UpgradeEvent;
 use crate::host::Outcome;
 use crate::sql::ServerVersion;
-use crate::upgrade::CAN_START_CODE;
 
 /// The exit status with which `host.sh` says that a check is not possible on this host.
 const NOT_CHECKED: Outcome = Outcome::Failed(3);
 /// The exit status with which `host.sh` says that the node would work, but the host would lose commands.
 const LOSES_COMMANDS: Outcome = Outcome::Failed(4);
-/// The `--accept` code that upgrades a host although the new packages lack programs that it has today.
-const LOST_COMMANDS_ACCEPT_CODE: &str = "lost-commands";
 /// The key of the journal note with the options that switch a node's Galera on, and the words that choose its option files.
 const GALERA_OPTIONS_NOTE_KEY: &str = "galera";
 
@@ -40,20 +38,22 @@ impl Runner<'_> {
             self.hosts.read_boot(name).await?.refuse_own_host(name)?;
         }
         let next = observe::next_start(self.connector, self.hosts, self.node(name)?).await;
-        if !next.obstacles.is_empty() && !self.plan.accepts(CAN_START_CODE) {
-            let why = next.obstacles.join("; ");
-            return Err(format!("{name} would not come back: {why}. Fix that, or add `--accept {CAN_START_CODE}`."));
+        if !next.obstacles.is_empty() {
+            self.require(
+                Risk::CanStart,
+                name,
+                format!("{name} would not come back: {}. Fix that first.", next.obstacles.join("; ")),
+            )?;
         }
         if !next.galera_options.is_empty() {
             self.write_note(name, GALERA_OPTIONS_NOTE_KEY, json!([next.galera_options, next.choosers])).await?;
         }
-        match self.unaccepted_changes(name, &next.changes) {
-            Some((changes, accept)) => Err(format!(
-                "A restart of {name} would change {changes}, which the plan has not shown. Fix its option files, or add \
-                 `{accept}`."
-            )),
-            None => Ok(String::new()),
-        }
+        self.require_changes(name, &next.changes, |changes| {
+            format!(
+                "A restart of {name} would change {changes}, which the plan has not shown. Fix its option files first."
+            )
+        })?;
+        Ok(String::new())
     }
 
     /// Refuses to start a node whose option files have lost Galera since its stop. It would take writes that no other node gets.
@@ -147,9 +147,13 @@ impl Runner<'_> {
         }
         match proof.outcome {
             _ if proof.succeeded() => Ok(()),
-            LOSES_COMMANDS if self.plan.accepts(LOST_COMMANDS_ACCEPT_CODE) => Ok(()),
             LOSES_COMMANDS => {
-                Err(format!("{}. If nothing calls them, add `--accept {LOST_COMMANDS_ACCEPT_CODE}`", proof.why()))
+                let asked = self.require(
+                    Risk::LostCommands,
+                    name,
+                    format!("{}. That is safe if nothing calls them.", proof.why()),
+                );
+                asked.map_err(|why| why.trim_end_matches('.').to_owned())
             }
             _ => {
                 Err(format!("{}. With an `install` command of your own in [upgrade], this is not checked", proof.why()))

@@ -1,6 +1,5 @@
 //! The steps that look at a node, take it out of service and bring it back. Those in between are in `restart`.
 
-use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use serde_json::json;
@@ -8,6 +7,7 @@ use serde_json::json;
 use super::runner::{OLD_SETTINGS_NOTE_KEY, Runner, SCHEMA_DIFF_NOTE_KEY};
 use super::{observe, schema_fingerprint};
 use crate::cluster::facts::glance_all;
+use crate::consent::{Risk, advice};
 use crate::engine::runtime::signals::Stop;
 use crate::engine::runtime::wait::Wait;
 use crate::event::{Event, UpgradeEvent};
@@ -16,8 +16,8 @@ use crate::plan::check::{faults, faults_of, sentences};
 use crate::plan::facts::{NodeFacts, NodeObservation, seen_node, seen_nodes};
 use crate::run::Direction;
 use crate::upgrade::{
-    OwnSettings, Process, ProviderVersion, READ_ONLY_CHANGES_CODE, Runs, SETTINGS_CHANGE_CODE, SettingChange, Severity,
-    TransferForecast, changed_variables, forecast, may_need_sst_across_series, quorum_without, read_log,
+    OwnSettings, Process, ProviderVersion, Runs, SettingChange, Severity, TransferForecast, changed_variables,
+    forecast, may_need_sst_across_series, quorum_without, read_log,
 };
 
 /// How long to wait for a transient state to end, such as a donor or a node that catches up.
@@ -31,10 +31,6 @@ const DOWNTIME_ESTIMATE_FACTOR: f64 = 1.5;
 
 /// Settings whose defaults differ between series.
 const SERIES_DEPENDENT_SETTINGS: [&str; 2] = ["character_set_server", "collation_server"];
-
-/// The `--accept` codes for what was found on a restarted node. They end with that node's turn.
-pub(super) const ERROR_LOG_ACCEPT_CODE: &str = "error-log";
-const SCHEMA_DIFFERS_ACCEPT_CODE: &str = "schema-differs";
 
 /// What a step notes in the journal, or why it failed.
 pub(super) type StepNote = Result<String, String>;
@@ -131,11 +127,13 @@ impl Runner<'_> {
             .filter(|bad| bad.severity == Severity::Stop)
             .map(|bad| format!("{} ({})", bad.meaning, bad.line))
             .collect();
-        if !worst.is_empty() && !self.plan.accepts(ERROR_LOG_ACCEPT_CODE) {
+        if !worst.is_empty() {
             let worst = worst.join("; ");
-            return Err(format!(
-                "The error log of {name} says: {worst}. If that is settled, resume with `--accept {ERROR_LOG_ACCEPT_CODE}`."
-            ));
+            self.require(
+                Risk::ErrorLog,
+                name,
+                format!("The error log of {name} says: {worst}. Resume only if that is settled."),
+            )?;
         }
         let other = if reading.bad.is_empty() { "" } else { "other " };
         self.report(UpgradeEvent::LogRead, name, format!("Its error log has no {other}errors since the start."));
@@ -170,7 +168,8 @@ impl Runner<'_> {
             self.hint(name, why);
         }
         let provider = facts.provider_version.as_str();
-        let schema = if self.plan.accepts(SCHEMA_DIFFERS_ACCEPT_CODE) { "" } else { "; its schema is as before" };
+        let schema =
+            if self.plan.require(Risk::SchemaDiffers, name, "").is_ok() { "" } else { "; its schema is as before" };
         let text = format!("It runs {target} with provider {provider}{schema}.");
         let kind = UpgradeEvent::Verified { version: facts.version_text.clone(), provider: provider.to_owned() };
         self.report(kind, name, text);
@@ -243,33 +242,49 @@ impl Runner<'_> {
                 _ => {}
             }
         }
-        let Some((changes, accept)) = self.unaccepted_changes(name, &changed) else { return Ok(()) };
-        Err(format!(
-            "Settings of {name} have changed, which the plan has not shown: {changes}. To keep them, run \
-             `schema upgrade resume {accept}`. Otherwise fix its option files, stop its server, and resume."
-        ))
+        self.require_changes(name, &changed, |changes| {
+            format!(
+                "Settings of {name} have changed, which the plan has not shown: {changes}. Fix its option files, stop its server, and \
+                 resume. Or resume, and keep them."
+            )
+        })
     }
 
-    /// The changes that need consent and have none, in words, and the options that give it.
-    pub(super) fn unaccepted_changes(&self, name: &str, changes: &[SettingChange]) -> Option<(String, String)> {
+    /// Asks about what a step has found on a node. The error is that step's last words.
+    pub(super) fn require(&self, risk: Risk, name: &str, cause: String) -> Result<(), String> {
+        self.plan
+            .require(risk, name, cause)
+            .map_err(|question| format!("{} {}", question.cause, advice::ways_on(&question)))
+    }
+
+    /// Asks about those changes of settings that need consent. `cause` words the question for them.
+    pub(super) fn require_changes(
+        &self,
+        name: &str,
+        changes: &[SettingChange],
+        cause: impl Fn(String) -> String,
+    ) -> Result<(), String> {
         let shown = self.plan.node(name).map_or(&[][..], |node| &node.changes);
-        let (mut words, mut options) = (Vec::new(), BTreeSet::new());
+        let (mut words, mut questions) = (Vec::new(), Vec::new());
         for change in changes {
             // New settings are what a restart is for.
             let is_agreed = self.plan.target.restart || shown.iter().any(|shown| shown.name == change.name);
-            let code = if change.loses_read_only() {
-                READ_ONLY_CHANGES_CODE
+            let risk = if change.loses_read_only() {
+                Risk::ReadOnlyChanges
             } else if change.matters_to_cluster() && !is_agreed {
-                SETTINGS_CHANGE_CODE
+                Risk::SettingsChange
             } else {
                 continue;
             };
-            if !self.plan.accepts(code) {
+            if let Err(question) = self.plan.require(risk, name, "") {
                 words.push(change.to_string());
-                options.insert(format!("--accept {code}"));
+                question.add_to(&mut questions);
             }
         }
-        (!words.is_empty()).then(|| (words.join("; "), Vec::from_iter(options).join(" ")))
+        if words.is_empty() {
+            return Ok(());
+        }
+        Err(format!("{} {}", cause(words.join("; ")), advice::sentences(&questions).join(" ")))
     }
 
     /// Checks that the schemas of all nodes differ no more than before. Retries briefly, in case DDL is still replicating.
@@ -279,21 +294,24 @@ impl Runner<'_> {
         let nodes = glance_all(self.connector).await;
         let lost = nodes.iter().filter(|other| other.node != name && other.facts.is_err());
         let lost = Vec::from_iter(lost.map(|other| other.node.as_str()));
-        let mut last = Vec::new();
-        for _ in 0..10 {
+        let mut looks = 10;
+        loop {
             let all = schema_fingerprint::read(self.connector, self.plan.changes_series(), &lost).await?;
-            last = schema_fingerprint::differing(&all);
-            last.retain(|object| !differed.contains(object));
-            if last.is_empty() || self.plan.accepts(SCHEMA_DIFFERS_ACCEPT_CODE) {
-                return Ok(schema_fingerprint::fingerprints_of_node(all, name));
+            let mut differing = schema_fingerprint::differing(&all);
+            differing.retain(|object| !differed.contains(object));
+            let cause = format!(
+                "The nodes no longer have the same schema since the restart of {name}: {}. `schema verify --users` shows how. Fix \
+                 that, and resume.",
+                list(&differing)
+            );
+            looks -= 1;
+            match self.require(Risk::SchemaDiffers, name, cause) {
+                Err(why) if !differing.is_empty() && looks == 0 => return Err(why),
+                Err(_) if !differing.is_empty() => {}
+                _ => return Ok(schema_fingerprint::fingerprints_of_node(all, name)),
             }
             Wait::new("DDL to reach all nodes", 3 * POLL_INTERVAL, Stop::BY_DROP).sit_out().await;
         }
-        Err(format!(
-            "The nodes no longer have the same schema since the restart of {name}: {}. `schema verify --users` shows how. \
-             Fix that and resume, or resume with `--accept {SCHEMA_DIFFERS_ACCEPT_CODE}`.",
-            list(&last)
-        ))
     }
 
     /// Waits until the node is Synced with an empty apply queue, in three samples in a row.
@@ -360,7 +378,8 @@ impl Runner<'_> {
             return Err(format!("{} sends no sessions to {name}.", out.join(" and ")));
         }
         self.last_look = Some((Instant::now(), nodes));
-        self.plan.accepted.retain(|code| code != ERROR_LOG_ACCEPT_CODE && code != SCHEMA_DIFFERS_ACCEPT_CODE);
+        // What was found on a restarted node is accepted only for its turn.
+        self.plan.accepted = self.plan.accepted.clone().without(Risk::ErrorLog).without(Risk::SchemaDiffers);
         self.report(UpgradeEvent::Healthy, name, "The whole cluster is healthy.");
         Ok(String::new())
     }

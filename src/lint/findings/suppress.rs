@@ -1,5 +1,6 @@
 //! `-- schema: ignore[rule, other-rule] reason`
 
+use crate::consent::Directive;
 use std::ops::Range;
 
 /// One comment that asks to ignore findings.
@@ -16,13 +17,9 @@ pub(crate) struct Ignore {
 impl Ignore {
     /// Reads a comment, `None` when it says nothing to the linter. `start` is its offset in the file.
     pub(crate) fn read(comment: &str, start: usize) -> Option<Self> {
-        let body = comment.trim_start_matches(['-', '#', '/', '*', ' ', '\t']);
-        let rest = body.strip_prefix("schema:")?.trim_start().strip_prefix("ignore")?.trim_start();
-        let (rules, reason) = rest.strip_prefix('[').and_then(|rest| rest.split_once(']')).unwrap_or(("", rest));
-        let rules = rules.split(',').map(|rule| rule.trim().to_owned()).filter(|rule| !rule.is_empty()).collect();
-        let reason = reason.trim().trim_end_matches("*/").trim_matches([' ', '\t', ':', '-', '\r', '\n']).to_owned();
-        let length = comment.trim_end().len();
-        Some(Self { span: start..start + length, rules, reason })
+        let Directive { words, reason } = Directive::read(comment, "ignore")?;
+        let (span, rules) = (start..start + comment.trim_end().len(), words.into_iter().map(str::to_owned).collect());
+        Some(Self { span, rules, reason: reason.to_owned() })
     }
 
     /// Which statement it is about: the one that it stands in, the one that ends on its line, or else the next one.

@@ -206,8 +206,20 @@ impl<'c> StatementAnalyzer<'c> {
 
     /// Parses and analyzes the next statement.
     pub(crate) fn add_statement(&mut self, input: Input<'_>) {
-        let Input { file, tenant, position, text, dialect, database, known, part_of, written: users, steps, routine } =
-            input;
+        let Input {
+            file,
+            tenant,
+            position,
+            text,
+            dialect,
+            database,
+            known,
+            part_of,
+            written: users,
+            steps,
+            routine,
+            ..
+        } = input;
         self.enter_file(file, tenant);
         let step = |(database, sql)| self.track_session_step(&crate::ddl::parse(sql, dialect), sql, dialect, database);
         let mut steps: Vec<SessionStep> = steps.into_iter().map(step).collect();
@@ -252,6 +264,7 @@ impl<'c> StatementAnalyzer<'c> {
         analysis.new_trigger = self.triggers.follow(analysis.effect.kind, &analysis.effect.names);
         (analysis.source.written, analysis.source.steps) = (users.map(ToOwned::to_owned), steps);
         (analysis.source.tenant, analysis.inlined) = (tenant.map(ToOwned::to_owned), inlined);
+        (analysis.source.question_id, analysis.source.answers) = (input.question_id, input.answers.to_vec());
         self.destructive.extend((!analysis.data.destroys.is_empty()).then_some(self.analyses.len()));
         self.analyses.push(analysis);
     }

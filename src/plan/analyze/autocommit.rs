@@ -94,7 +94,7 @@ mod tests {
                     found.push(letter.into());
                 }
                 Some(None) => found.push('-'),
-                None if statement.method() == Method::Refuse && statement.open.is_empty() => found.push('!'),
+                None if statement.method() == Method::Refuse && statement.questions.is_empty() => found.push('!'),
                 None => {}
             }
         }

@@ -11,9 +11,6 @@ use crate::reason_code::ReasonCode;
 use crate::sql::TableName;
 use crate::text::{size, thousands};
 
-/// The reason code for data loss, which is also the word for `--accept`.
-pub(crate) const DATA_LOSS: &str = "data-loss";
-
 impl fmt::Display for Destroyed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.what())?;

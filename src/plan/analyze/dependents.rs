@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
+use crate::consent::Risk;
 use crate::ddl::ast::{Body, Kind, ObjectName, Operation, PartitionOp, Statement};
 use crate::ddl::model::{Catalog, Lookup, Table, Visibility};
 use crate::ddl::{Reason, parse};
@@ -14,9 +15,6 @@ use crate::reason_code::ReasonCode;
 use crate::sql::{Dialect, quote_name};
 use crate::usage::{Known, Program, Thing, Use, Uses, lower};
 use crate::verify::{Object, ObjectKind};
-
-/// Accepting this code allows a statement after which a trigger fails, and with it the writes that run it.
-pub(crate) const TRIGGER_FAILS: &str = "trigger-fails";
 
 /// Whether a statement may remove or rename something that views, triggers or routines refer to.
 pub(crate) fn may_break_dependents(tree: &Statement, sql: &str) -> bool {
@@ -366,10 +364,9 @@ pub(crate) fn obstacle(dependent: &Dependent) -> Option<Reason> {
     let name = format!("{}.{}", quote_name(&object.database), quote_name(&object.name));
     let text = format!(
         "The trigger {object} needs {needs}. Afterwards it fails, and so does each {stops} that fires it. Put \
-         CREATE OR REPLACE TRIGGER {name} without it into the file before this statement, or DROP TRIGGER {name}. \
-         `--accept {TRIGGER_FAILS}` runs it anyway."
+         CREATE OR REPLACE TRIGGER {name} without it into the file before this statement, or DROP TRIGGER {name}."
     );
-    Some(Reason::new(ReasonCode::TriggerFails, text))
+    Some(Reason::of_harm(Risk::TriggerFails, text))
 }
 
 /// Warnings about broken dependents: one for those that fail for certain, one for those that may.

@@ -1,5 +1,6 @@
 //! One statement as the planner takes it in: from the texts of a migration, or from a saved plan.
 
+use crate::consent::WrittenAnswer;
 use crate::dml::Routine;
 use crate::plan::{PartOf, StatementRole};
 use crate::sql::{Dialect, Position};
@@ -18,6 +19,9 @@ pub(crate) struct Input<'a> {
     pub(crate) part_of: PartOf,
     /// The user's original statement, where this one replaces it.
     pub(crate) written: Option<&'a str>,
+    /// As in [`crate::plan::StatementSource`].
+    pub(crate) question_id: Option<String>,
+    pub(crate) answers: &'a [WrittenAnswer],
     /// The SETs and queries that the session runs before this statement, each with its default database.
     pub(crate) steps: Vec<(Option<&'a str>, &'a str)>,
     /// The effects of a CALL of procedures that the migration does not define.

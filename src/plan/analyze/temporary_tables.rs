@@ -4,34 +4,28 @@
 use std::collections::BTreeSet;
 
 use super::analysis::Replacements;
+use crate::consent::{Question, Risk};
 use crate::ddl::ast::{Body, Kind, Statement};
 use crate::ddl::model::{Catalog, Lookup};
 use crate::ddl::{Reason, parse};
 use crate::plan::Analysis;
 use crate::plan::facts::TableName;
-use crate::reason_code::ReasonCode;
 use crate::sql::{Dialect, Span, spliced, tokens};
 
-/// Accepting this code lets an ordinary table, which other sessions can read, stand in for a temporary one.
-pub(crate) const TEMPORARY_TABLE: &str = "temporary-table";
-
 /// The question for a statement that creates such a stand-in.
-pub(crate) fn why_stand_in_needs_consent(analysis: &Analysis) -> Option<Reason> {
+pub(crate) fn question_on_stand_in(analysis: &Analysis) -> Option<Question> {
     let written = analysis.source.written.as_ref().filter(|_| analysis.effect.kind == Kind::CreateTable)?;
     let Body::CreateTable(create) = parse(written, analysis.dialect).body else { return None };
-    let text = format!(
-        "A migration runs in several sessions, so an ordinary table stands in for this temporary one. Its rows reach every node \
-         and the binary log, and other sessions can read them. It stays if the run is aborted. If it holds nothing secret: \
-         --accept {TEMPORARY_TABLE}."
-    );
-    create.temporary.then(|| Reason::new(ReasonCode::TemporaryTable, text))
+    let text = "A migration runs in several sessions, so an ordinary table stands in for this temporary one. Its rows reach every \
+                node and the binary log, and other sessions can read them. It stays if the run is aborted.";
+    create.temporary.then(|| Question::new(Risk::TemporaryTable, &analysis.source.subject(), text))
 }
 
 /// Why a temporary table cannot be made as it is written; `None` for all other statements.
 pub(crate) fn why_temporary_refused(tree: &Statement) -> Option<Reason> {
     let makes = matches!(&tree.body, Body::CreateTable(create) if create.temporary);
-    makes.then(|| Reason::new(
-        ReasonCode::TemporaryTable,
+    makes.then(|| Reason::of_harm(
+Risk::TemporaryTable,
         "A temporary table is only there for the session that makes it, and the statements run in several. There is a \
          table of this name, or it has partitions or a foreign key, so no other table can stand for it. Give it \
          another name, and leave out TEMPORARY.",

@@ -4,6 +4,7 @@ use super::analyzer::StatementAnalyzer;
 use super::autocommit::without_autocommit;
 use super::input::Input;
 use super::named_objects::routine;
+use crate::consent::Subject;
 use crate::ddl::ast::Kind;
 use crate::ddl::model::Catalog;
 use crate::ddl::{Reason, ServerProfile};
@@ -86,7 +87,7 @@ impl Analyzer<'_> {
         let mut files: Vec<FileSummary> = Vec::new();
         for text in self.texts {
             database = text.databases.first().cloned().or(database);
-            let file = text.visit_statements(self.way, self.profile.settings.dialect, |statement| {
+            let file = text.visit_with_answers(self.way, self.profile.settings.dialect, |statement, answers| {
                 let kind = crate::ddl::parse(statement.text, statement.dialect).kind;
                 if kind == Kind::Unknown {
                     return Err(not_sql_error(&text.name, statement));
@@ -112,9 +113,10 @@ impl Analyzer<'_> {
                 let turns = runs.iter().flat_map(|run| tenants_to_run_for(text, kind).map(move |tenant| (run, tenant)));
                 for ((run, known), tenant) in turns {
                     written += 1;
-                    let whole = || vec![run.sql.as_deref().unwrap_or(statement.text)];
-                    let parts =
-                        instead.get(&written).map_or_else(whole, |parts| parts.iter().map(String::as_str).collect());
+                    let whole = run.sql.as_deref().unwrap_or(statement.text);
+                    let parts = instead
+                        .get(&written)
+                        .map_or_else(|| vec![whole], |parts| parts.iter().map(String::as_str).collect());
                     for (at, part) in parts.iter().copied().enumerate() {
                         let steps = run.steps.iter().filter(|_| at == 0);
                         let database = tenant.filter(|_| text.databases.len() > 1).or(run.database.as_deref());
@@ -130,6 +132,9 @@ impl Analyzer<'_> {
                             known: known.clone().filter(|_| at == 0),
                             part_of: PartOf { written, number: at + 1, of: parts.len() },
                             written: Some(statement.text).filter(|written| *written != part),
+                            question_id: (whole != part)
+                                .then(|| Subject::statement(database.unwrap_or_default(), whole).id().into_owned()),
+                            answers,
                             steps: steps.map(|(database, sql)| (database.as_deref(), sql.as_str())).collect(),
                             routine: (!run.procedures.is_empty())
                                 .then(|| routine(part, statement.dialect, database, &run.procedures))
@@ -220,6 +225,8 @@ fn visit_plan_statements(plan: &Plan, profile: &ServerProfile, mut take: impl Fn
             known: followed.then_some(StatementRole::LeftOut(EXPANDED_CALL_SKIP_REASON)),
             part_of: PartOf { written: 0, number: 1, of: 1 },
             written: planned.source.written.as_deref(),
+            question_id: planned.source.question_id.clone(),
+            answers: &planned.source.answers,
             steps: before.iter().map(|step| (step.database.as_deref(), step.sql.as_str())).collect(),
             routine: planned.rows().and_then(|rows| rows.routine.clone()),
         });

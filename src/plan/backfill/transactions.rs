@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::consent::Risk;
 use crate::ddl::Reason;
 use crate::ddl::ast::{Body, Kind, Statement};
 use crate::ddl::model::{BaseType, Catalog, Column};
@@ -54,9 +55,7 @@ impl Transactions {
                 self.of_statement = Some(*self.begun.get_or_insert(index));
                 if !self.changes_only_temporary_tables(text, dialect) {
                     self.pending.get_or_insert(index);
-                    return self
-                        .is_divided
-                        .then(|| Reason::new(ReasonCode::TemporaryTable, DIVIDED_BY_TEMPORARY_TABLE));
+                    return self.is_divided.then(|| Reason::of_harm(Risk::TemporaryTable, DIVIDED_BY_TEMPORARY_TABLE));
                 }
             }
             (StatementRole::Change, kind) if is_temporary => {

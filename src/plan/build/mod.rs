@@ -9,10 +9,8 @@ use std::collections::BTreeMap;
 
 use cost::{estimate_row_change, estimate_schema_change, job_on, node_seconds, proposal, split};
 use row_change::{IN_TRANSACTION, is_large};
-pub(crate) use row_change::{LARGE_WRITE_SET, NO_ROLLBACK};
 use size::{Size, count_added_rows, size};
 use verdict::verdict;
-pub(crate) use verdict::{PURGE_STOPS, ROWS_UNCHECKED};
 
 use super::analyze::data_loss;
 use super::estimate::work::WorkKind;
@@ -23,9 +21,10 @@ use super::shadow_table::keep_old;
 use super::shadow_table::{index_roll, swaps};
 use super::{
     Analysis, ConversionWindow, Decision, Deletion, Destroyed, Execution, Keeps, LateCheck, Method,
-    OWN_SESSION_VARIABLE, PartOf, Plan, PlannedStatement, ROLL_UNSAFE, RowWork, Situation, StallModel, StatementRole,
-    TableGuards, WRITE_STALL, max_unchunked_rows, passes, side_effect, verify_rows, watch,
+    OWN_SESSION_VARIABLE, PartOf, Plan, PlannedStatement, RowWork, Situation, StallModel, StatementRole, TableGuards,
+    max_unchunked_rows, passes, side_effect, verify_rows, watch,
 };
+use crate::consent::Risk;
 use crate::ddl::ast::Kind;
 use crate::ddl::{Lost, Reason};
 use crate::reason_code::ReasonCode;
@@ -41,8 +40,7 @@ pub fn build(mut analyses: Vec<Analysis>, situation: &Situation<'_>) -> Plan {
     }
     let to_innodb = analyses.iter().filter(|analysis| verify_rows::makes_innodb(analysis, situation));
     let to_innodb: Vec<usize> = to_innodb.map(|analysis| analysis.index).collect();
-    let mut decisions: Vec<Decision> =
-        analyses.iter().map(|analysis| verdict(analysis, size(analysis, situation), situation)).collect();
+    let mut decisions = decide_all(&analyses, situation);
     let mut shadow_tables = swaps::group_into_swaps(&analyses, &mut decisions, situation);
     let mut copy_times = BTreeMap::new();
     for (first, tables) in &mut shadow_tables {
@@ -74,7 +72,7 @@ pub fn build(mut analyses: Vec<Analysis>, situation: &Situation<'_>) -> Plan {
         nodes: situation.nodes.to_vec(),
         policy: situation.policy.clone(),
         wanted: situation.wanted,
-        accepted: situation.accepted.to_vec(),
+        accepted: situation.consent.cloned().unwrap_or_default(),
         check_timeout: None,
         pauses_purge: false,
         writer: None,
@@ -87,6 +85,25 @@ pub fn build(mut analyses: Vec<Analysis>, situation: &Situation<'_>) -> Plan {
         rolls_back: false,
         reverts: None,
     }
+}
+
+/// Decides without the user's answers first. They count only for a statement that is refused then, so an answer never takes a
+/// statement from a method that needs none.
+fn decide_all(analyses: &[Analysis], situation: &Situation<'_>) -> Vec<Decision> {
+    let unanswered = Situation { consent: None, ..*situation };
+    let mut decisions = Vec::from_iter(analyses.iter().map(|it| verdict(it, size(it, situation), &unanswered)));
+    if decisions.iter().all(|decision| decision.questions.is_empty()) {
+        return decisions;
+    }
+    // A swap that is shared with its neighbours can run a statement which would ask by itself.
+    let mut grouped = decisions.clone();
+    swaps::group_into_swaps(analyses, &mut grouped, situation);
+    for ((analysis, decision), grouped) in analyses.iter().zip(&mut decisions).zip(grouped) {
+        if grouped.method == Method::Refuse && !decision.questions.is_empty() {
+            *decision = verdict(analysis, size(analysis, situation), situation);
+        }
+    }
+    decisions
 }
 
 fn planned(mut analysis: Analysis, decision: Decision, situation: &Situation<'_>) -> PlannedStatement {
@@ -113,7 +130,7 @@ fn planned(mut analysis: Analysis, decision: Decision, situation: &Situation<'_>
     let reasons = reasons(&analysis, &decision, &destroys, deletes.as_ref());
     let execution = execution(&mut analysis, &decision, size, situation);
     let mut late_checks = analysis.data.late_checks;
-    if decision.method == Method::Rsu && !situation.accepts(ROWS_UNCHECKED) {
+    if decision.method == Method::Rsu && !situation.allows(Risk::RowsUnchecked, &analysis.source.subject()) {
         // Check again for incompatible rows at run time: clients can write one until the guard triggers exist.
         let what = "values that fit only one of the two schemas".to_owned();
         late_checks.extend(analysis.methods.rolling.misfits.map(|sql| LateCheck {
@@ -145,7 +162,7 @@ fn planned(mut analysis: Analysis, decision: Decision, situation: &Situation<'_>
         execution,
         reasons,
         decided_by,
-        open: decision.open,
+        questions: decision.questions,
         conditions: decision.conditions,
         alternatives,
         estimate,
@@ -155,6 +172,7 @@ fn planned(mut analysis: Analysis, decision: Decision, situation: &Situation<'_>
         late_checks,
         watches: Vec::new(),
         if_written: Vec::new(),
+        late_question: None,
         verify_rows: Vec::new(),
         dependents: analysis.dependents,
         idle: matches!(analysis.role, StatementRole::Session | StatementRole::LeftOut(_)),
@@ -211,7 +229,7 @@ fn reasons(
         reasons.extend(deletes.map(Deletion::reason));
     }
     reasons.extend(analysis.methods.connections.note(decision.method));
-    if decision.reasons.iter().any(|reason| reason.code == ROLL_UNSAFE) {
+    if decision.reasons.iter().any(|reason| reason.harm() == Some(Risk::RollUnsafe)) {
         reasons.extend(analysis.methods.rolling.why.clone());
     }
     reasons
@@ -237,7 +255,8 @@ fn execution(analysis: &mut Analysis, decision: &Decision, size: Size, situation
         Method::Toi => {
             let grows = analysis.job.work != WorkKind::Nothing || analysis.job.gone > 0.0;
             let model = StallModel { job: job_on(&analysis.job, size), memory: situation.memory };
-            Execution::Toi { stall_model: (grows && !situation.accepts(WRITE_STALL)).then_some(model) }
+            let may_stall = situation.allows(Risk::WriteStall, &analysis.source.subject());
+            Execution::Toi { stall_model: (grows && !may_stall).then_some(model) }
         }
         Method::Rsu => Execution::Rsu {
             conversion_window: analysis.methods.rolling.window.take().map(ConversionWindow::from),

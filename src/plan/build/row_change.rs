@@ -2,6 +2,7 @@
 //! `backfill/online.rs` lists their shape.
 
 use super::size::Size;
+use crate::consent::{Question, Risk};
 use crate::ddl::Reason;
 use crate::plan::facts::TableName;
 use crate::plan::{
@@ -10,12 +11,6 @@ use crate::plan::{
 };
 use crate::reason_code::ReasonCode;
 use crate::sql::is_withheld;
-
-/// Accepting this code lets one transaction change any number of rows.
-pub(crate) const LARGE_WRITE_SET: &str = "large-write-set";
-
-/// Accepting this code lets a row change commit in chunks that stay if it fails, or if its transaction is rolled back.
-pub(crate) const NO_ROLLBACK: &str = "no-rollback";
 
 pub(super) const IN_TRANSACTION: &str = "it stands between BEGIN and COMMIT";
 
@@ -29,6 +24,7 @@ pub(super) fn is_large(analysis: &Analysis, size: Size, policy: &Policy) -> bool
 /// Decides on a row change: one transaction, chunks, or a refusal if it would be one huge write set.
 pub(super) fn decide_row_change(analysis: &Analysis, size: Size, situation: &Situation<'_>) -> Decision {
     let decision = |method, code, text: &str| Decision::new(method, vec![Reason::new(code, text)]);
+    let subject = analysis.source.subject();
     if analysis.data.weighs.is_none() && !analysis.backfill.few && situation.rolling != Rolling::Offline {
         let text =
             "It could not be read here, and the server does not say how many rows it changes. Write it in another way.";
@@ -43,13 +39,14 @@ pub(super) fn decide_row_change(analysis: &Analysis, size: Size, situation: &Sit
     let divided = parts.is_some() && analysis.backfill.whole.is_none() && !lopsided && !is_undermined;
     if let Some(rows) = analysis.backfill.deletes.as_ref().and_then(|deletion| deletion.min_cascaded_rows(divided))
         && rows > MAX_ROWS_PER_TRANSACTION
-        && !situation.accepts(LARGE_WRITE_SET)
+        && !situation.allows(Risk::LargeWriteSet, &subject)
     {
         let text = format!(
-            "Foreign keys pass it on to about {rows} rows in one transaction, and the whole cluster would wait. Delete the \
-             child rows first, or accept the wait: --accept {LARGE_WRITE_SET}."
+            "Foreign keys pass it on to about {rows} rows in one transaction, and the whole cluster would wait."
         );
-        return Decision::asking(ReasonCode::LargeWriteSet, text);
+        return Decision::asking(
+            Question::new(Risk::LargeWriteSet, &subject, text).safer("Delete the child rows first."),
+        );
     }
     let fan_out = analysis.backfill.deletes.as_ref().map_or(1, Deletion::fan_out);
     let work = analysis.backfill.rows.as_ref().filter(|rows| rows.transaction.is_none());
@@ -61,7 +58,7 @@ pub(super) fn decide_row_change(analysis: &Analysis, size: Size, situation: &Sit
             if is_large(analysis, size, situation.policy)
                 && !divided
                 && !in_batches
-                && !situation.accepts(LARGE_WRITE_SET) =>
+                && !situation.allows(Risk::LargeWriteSet, &subject) =>
         {
             let why = match &analysis.backfill.whole {
                 _ if lopsided => "the first table of its query is much smaller than another one",
@@ -71,21 +68,21 @@ pub(super) fn decide_row_change(analysis: &Analysis, size: Size, situation: &Sit
             };
             let text = format!(
                 "It may change up to {rows} rows in one transaction, and the whole cluster would wait. It cannot run in chunks: \
-                 {why}. Change that, or accept the wait: --accept {LARGE_WRITE_SET}."
+                 {why}."
             );
-            Decision::asking(ReasonCode::LargeWriteSet, text)
+            Decision::asking(Question::new(Risk::LargeWriteSet, &subject, text))
         }
         many if divided && !few && (many.is_some() || expected > Some(most)) => {
             if let Some(Trial::Impossible(why)) = work.map(|rows| &rows.trial)
-                && !situation.accepts(NO_ROLLBACK)
+                && !situation.allows(Risk::NoRollback, &subject)
                 && situation.rolling != Rolling::Offline
             {
                 let text = format!(
                     "It runs in chunks, which cannot be rolled back, and no trial can show that it will not fail: {why}. If it \
-                     fails, the rows before that one stay changed. To take that risk: --accept {NO_ROLLBACK}. To run it as one \
-                     transaction, put it between BEGIN and COMMIT."
+                     fails, the rows before that one stay changed."
                 );
-                return Decision::asking(ReasonCode::NoRollback, text);
+                let safer = "To run it as one transaction, put it between BEGIN and COMMIT.";
+                return Decision::asking(Question::new(Risk::NoRollback, &subject, text).safer(safer));
             }
             const CHUNKED_RUN_NOTE: &str =
                 "It changes rows on one node in service, in chunks along the primary key, each exactly once.";

@@ -1,29 +1,23 @@
-//! Decides on one statement: gathers the question for `method/decide.rs`, unless its role or an obstacle settles the matter.
+//! Decides on one statement: gathers the facts for `method/decide.rs`, unless its role or an obstacle settles the matter.
 
 use super::cost::{estimate_schema_change, node_seconds};
 use super::row_change::decide_row_change;
 use super::size::Size;
+use crate::consent::{Question, Risk, Subject};
 use crate::ddl::{Guard, Moves, Reason};
-use crate::ordering::CLUSTER_HANG;
-use crate::plan::analyze::temporary_tables::{TEMPORARY_TABLE, why_stand_in_needs_consent};
+use crate::plan::analyze::temporary_tables::question_on_stand_in;
 use crate::plan::rewrite::deterministic::runs_triggers;
 use crate::plan::shadow_table::rather_copy;
 use crate::plan::{
-    Analysis, Decision, Estimate, Job, MAX_ROWS_PER_TRANSACTION, Method, Override, Question, Rolling, ShadowTable,
-    Situation, StatementRole, Strategy, TRIGGER_FAILS, decide,
+    Analysis, Decision, Estimate, Facts, Job, MAX_ROWS_PER_TRANSACTION, Method, Override, Rolling, ShadowTable,
+    Situation, StatementRole, Strategy, decide,
 };
 use crate::reason_code::ReasonCode;
-use std::collections::BTreeSet;
-
-/// The `--accept` code for running a statement whose row checks timed out.
-pub(crate) const ROWS_UNCHECKED: &str = "rows-unchecked";
-
-/// The `--accept` code for the first index on a virtual column, on a server whose purge can then stop.
-pub(crate) const PURGE_STOPS: &str = "purge-stops";
 
 pub(super) fn verdict(analysis: &Analysis, size: Size, situation: &Situation<'_>) -> Decision {
     let refuse = |reasons: Vec<Reason>| Decision::new(Method::Refuse, reasons);
     let note = |code, text: &str| Decision::new(Method::Toi, vec![Reason::new(code, text)]);
+    let subject = analysis.source.subject();
     match &analysis.role {
         StatementRole::Unsupported(reason) => return refuse(vec![reason.clone()]),
         StatementRole::Session => {
@@ -37,7 +31,7 @@ pub(super) fn verdict(analysis: &Analysis, size: Size, situation: &Situation<'_>
             let obstacles = situation.obstacles.get(&analysis.index);
             return obstacles.map_or_else(
                 || decide_row_change(analysis, size, situation),
-                |obstacles| refuse_for_obstacles(obstacles),
+                |obstacles| refuse_for_obstacles(obstacles, &subject),
             );
         }
         StatementRole::Change => {}
@@ -47,15 +41,15 @@ pub(super) fn verdict(analysis: &Analysis, size: Size, situation: &Situation<'_>
         return refuse(Vec::new());
     }
     if let Some(obstacles) = situation.obstacles.get(&analysis.index) {
-        return refuse_for_obstacles(obstacles);
+        return refuse_for_obstacles(obstacles, &subject);
     }
-    if let Some(reason) = why_stand_in_needs_consent(analysis).filter(|_| !situation.accepts(TEMPORARY_TABLE)) {
-        return Decision { open: vec![TEMPORARY_TABLE.to_owned()], ..refuse(vec![reason]) };
+    if let Some(question) = question_on_stand_in(analysis).and_then(|question| situation.open(question)) {
+        return Decision::asking(question);
     }
     if analysis.backfill.filled && size.rows.is_some_and(|rows| rows > MAX_ROWS_PER_TRANSACTION) {
         let text = "The new table would be filled in one transaction, and the whole cluster would wait. Create it first, and \
                     fill it by INSERT .. SELECT, which runs in chunks.";
-        return refuse(vec![Reason::new(ReasonCode::LargeWriteSet, text)]);
+        return refuse(vec![Reason::of_harm(Risk::LargeWriteSet, text)]);
     }
     let stays_here = analysis.methods.stays_here.clone().map(|mut why| {
         if runs_triggers(analysis, situation.sizes) {
@@ -71,7 +65,7 @@ pub(super) fn verdict(analysis: &Analysis, size: Size, situation: &Situation<'_>
     let only_sets_defaults =
         !analysis.effect.operations.is_empty() && analysis.effect.operations.iter().all(|it| it.op == "set_default");
     let rather_copy = rather_copy::reason_to_prefer_copy(analysis, situation);
-    let question = Question {
+    let facts = Facts {
         rather_copy: rather_copy.as_ref(),
         shadow_table: if only_sets_defaults { None } else { shadow_table.as_ref() },
         // On an empty table any statement is as brief as a metadata change.
@@ -93,31 +87,33 @@ pub(super) fn verdict(analysis: &Analysis, size: Size, situation: &Situation<'_>
         policy: situation.policy,
         rolling: situation.rolling,
         wanted: situation.wanted,
-        accepted: situation.accepted,
+        subject: &subject,
+        consent: situation.consent,
     };
-    let decision = decide(&question);
+    let decision = decide(&facts);
     if decision.method != Method::Toi && may_drop_node_by_node(analysis, situation) {
         let text = "TOI only renames the table away. Each node then deletes its files by itself, while writes go on.";
         return note(ReasonCode::DroppedNodeByNode, text);
     }
-    let (is_accepted, under) = (situation.accepts(CLUSTER_HANG), |wanted| decide(&Question { wanted, ..question }));
+    let open = |hang: &Reason| situation.open(Question::new(Risk::ClusterHang, &subject, hang.text.clone()));
+    let under = |wanted| decide(&Facts { wanted, ..facts });
     analysis.methods.connections.replace_if_it_could_hang(
         decision,
         situation.wanted,
-        is_accepted,
+        open,
         situation.against_roll,
         under,
     )
 }
 
-/// Refuses a statement because of what rows, triggers or clients would suffer. Offers `--accept` only if it covers every
-/// obstacle.
-fn refuse_for_obstacles(obstacles: &[Reason]) -> Decision {
-    const ACCEPTABLE: &[&str] = &[PURGE_STOPS, ROWS_UNCHECKED, TRIGGER_FAILS];
-    let codes: BTreeSet<&str> = obstacles.iter().map(|reason| reason.code.as_str()).collect();
-    let all = codes.iter().all(|code| ACCEPTABLE.contains(code));
-    let open = if all { codes.into_iter().map(ToOwned::to_owned).collect() } else { Vec::new() };
-    Decision { open, ..Decision::new(Method::Refuse, obstacles.to_vec()) }
+/// Refuses a statement because of what rows, triggers or clients would suffer. It asks only if answers can remove every obstacle.
+fn refuse_for_obstacles(obstacles: &[Reason], subject: &Subject<'_>) -> Decision {
+    let mut decision = Decision::new(Method::Refuse, obstacles.to_vec());
+    let question = |obstacle: &Reason| Some(Question::new(obstacle.harm()?, subject, obstacle.text.clone()));
+    for question in obstacles.iter().map(question).collect::<Option<Vec<_>>>().unwrap_or_default() {
+        question.add_to(&mut decision.questions);
+    }
+    decision
 }
 
 fn may_drop_node_by_node(analysis: &Analysis, situation: &Situation<'_>) -> bool {

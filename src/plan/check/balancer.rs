@@ -1,7 +1,8 @@
 //! A roll needs a load balancer to drain: clients that stay on a node in RSU hang in COMMIT for the whole DDL
 //! (measured on 10.11.19).
 
-use super::{Check, CheckInput, Inspect, Notes, STAGES_BEFORE_RUN, Verdict};
+use super::{Check, CheckInput, Finding, Inspect, Notes, STAGES_BEFORE_RUN};
+use crate::consent::{Question, Risk, Subject};
 
 pub(super) const CHECK: Check = Check {
     name: "balancer",
@@ -10,19 +11,11 @@ pub(super) const CHECK: Check = Check {
     inspect: Inspect::Plan(inspect),
 };
 
-/// Accepting this code allows a roll without any load balancer.
-pub(crate) const NO_BALANCER: &str = "no-balancer";
-
 fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
-    if input.uses_rsu() && input.balancers == 0 && !input.plan.accepts(NO_BALANCER) {
-        notes.add(
-            Verdict::Failed,
-            None,
-            "The plan rolls, and no load balancer is configured: clients would stay on a node while it changes.",
-            format!(
-                "Add a [[balancer]] to schema.toml. If you move clients away by other means, add --accept \
-                 {NO_BALANCER}. The run then waits until the node has no clients."
-            ),
-        );
+    if input.uses_rsu() && input.balancers == 0 {
+        let saw = "The plan rolls, and no load balancer is configured: clients would stay on a node while it changes.";
+        let safer = "Add a [[balancer]] to schema.toml. Without one, the run waits until each node has no clients.";
+        let question = Question::new(Risk::NoBalancer, &Subject::CLUSTER, saw).safer(safer);
+        notes.findings.extend(Finding::unless_answered(CHECK.name, input.plan, question));
     }
 }

@@ -2,6 +2,7 @@
 
 use super::privileges::has_privilege;
 use super::{Check, CheckInput, Finding, Inspect, Notes, STAGES_BEFORE_RUN, Stage, Verdict};
+use crate::consent::{Question, Risk, Subject};
 use crate::plan::Level;
 use crate::plan::facts::{NodeFacts, format_node_groups, nodes_by};
 use crate::reason_code::ReasonCode;
@@ -12,9 +13,6 @@ pub(super) const CHECK: Check = Check {
     stages: STAGES_BEFORE_RUN,
     inspect: Inspect::Plan(inspect),
 };
-
-/// The `--accept` code for leaving RSU statements out of the binary logs, where the run cannot set their GTIDs.
-pub(crate) const NOT_IN_BINLOG: &str = "not-in-binlog";
 
 /// Why a node could not log an RSU statement: the verdict, the cause and the remedy.
 fn obstacle(facts: &NodeFacts) -> Option<(Verdict, String, String)> {
@@ -34,7 +32,11 @@ fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
         let saw =
             format!("{why}, so rolled statements would be in no binary log. Replicas and restores would miss them.");
         let advice = format!("{remedy}; or take a new backup afterwards, and run them on replicas by hand.");
-        let finding = Finding::harm(CHECK.name, input.plan, ReasonCode::NotInBinlog, saw, &advice);
+        let finding = Finding::harm(
+            CHECK.name,
+            input.plan,
+            Question::new(Risk::NotInBinlog, &Subject::CLUSTER, saw).safer(advice),
+        );
         notes.findings.push(match verdict {
             // A missing privilege only warns while planning, because the run may use another account.
             Verdict::Unseen if notes.stage == Stage::Plan => finding.waived(),

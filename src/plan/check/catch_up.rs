@@ -1,6 +1,7 @@
 //! A node applies no write sets while it runs a statement in RSU. Checks that it has the disk to queue them, and can catch up.
 
-use super::{Check, CheckInput, Finding, Inspect, Notes, STAGES_BEFORE_RUN, Verdict};
+use super::{Check, CheckInput, Finding, Inspect, Notes, STAGES_BEFORE_RUN};
+use crate::consent::Risk;
 use crate::plan::Plan;
 use crate::plan::estimate::catch_up::WriteLoad;
 use crate::plan::estimate::rates::as_f64;
@@ -28,7 +29,7 @@ pub(crate) fn long_turn(plan: &Plan) -> Option<f64> {
 }
 
 pub(crate) fn would_never_catch_up(finding: &Finding) -> bool {
-    finding.check == CHECK.name && finding.verdict == Verdict::Failed
+    finding.check == CHECK.name && finding.is_obstacle()
 }
 
 fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
@@ -42,7 +43,7 @@ fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
     match load.catch_up_seconds(away) {
         None => notes.harm(
             input.plan,
-            ReasonCode::SlowCatchUp,
+            Risk::SlowCatchUp,
             format!("At {writes}, a node that is out for {} may never catch up.", seconds(away)),
             "Run it when less is written, unless your nodes apply much faster than that.",
         ),

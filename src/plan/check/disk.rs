@@ -1,11 +1,15 @@
 //! Checks free disk space: a rebuild or copy writes the table once more, and the receive queue of a node in RSU spills to disk.
 
-use super::site_answers::{LARGE_COPY_BYTES, SiteQuestion};
 use super::{Check, CheckInput, Finding, Inspect, Notes, STAGES_BEFORE_RUN, Stage};
+use crate::consent::{Question, SiteQuestion};
 use crate::plan::Plan;
 use crate::plan::setup_notes::CHECK_DISK_ADVICE;
 use crate::reason_code::ReasonCode;
 use crate::text::size;
+
+/// A rebuild by the plain client needs room for its table too. But a copy's rows also enter each binary log, and from this size on they
+/// fill several files of it, so the run asks where it cannot see the disks.
+pub(crate) const LARGE_COPY_BYTES: u64 = 10_000_000_000;
 
 pub(super) const CHECK: Check = Check {
     name: "disk",
@@ -51,14 +55,14 @@ fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
         };
         let saw = format!("How much disk is free on {} could not be seen. {need}", hidden.join(", "));
         let brief = Some(format!("Free disk space is unknown. {need}"));
-        let (plan, question) = (input.plan, SiteQuestion::DiskSpace);
+        let (plan, question) = (input.plan, Question::about_site(&SiteQuestion::DISK_SPACE, saw.clone()));
         let copied: u64 =
             plan.statements.iter().filter(|it| it.method().swaps()).filter_map(|it| it.estimate.bytes).sum();
         let finding = match copied > LARGE_COPY_BYTES {
-            _ if needed < NEGLIGIBLE_BYTES || question.is_answered(plan) => {
+            _ if needed < NEGLIGIBLE_BYTES || plan.consent().answers(&question) => {
                 Finding { brief, ..Finding::note(CHECK.name, ReasonCode::AnsweredForSite, saw, CHECK_DISK_ADVICE) }
             }
-            true if notes.stage != Stage::Plan => question.ask(plan, CHECK.name, saw, CHECK_DISK_ADVICE),
+            true if notes.stage != Stage::Plan => Finding::harm(CHECK.name, plan, question.safer(CHECK_DISK_ADVICE)),
             _ => Finding { brief, ..Finding::note(CHECK.name, ReasonCode::LittleDisk, saw, CHECK_DISK_ADVICE) },
         };
         notes.findings.push(finding);

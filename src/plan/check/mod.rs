@@ -29,21 +29,21 @@ mod replication;
 mod row_image;
 mod serving;
 mod settings;
-pub(crate) mod site_answers;
+
 mod synced;
 mod versions;
 
-pub(crate) use balancer::NO_BALANCER;
-pub(crate) use binlog::NOT_IN_BINLOG;
 pub(crate) use catch_up::{long_turn, would_never_catch_up};
+pub(crate) use disk::LARGE_COPY_BYTES;
 pub(crate) use flow_control::is_strained;
 pub use naming::names;
 pub(crate) use quorum::QUORUM;
-pub(crate) use replication::{REPLICATION_STOPS, STOP_THREADS_YOURSELF};
+pub(crate) use replication::STOP_THREADS_YOURSELF;
 use serde::{Deserialize, Serialize};
 
 use super::Plan;
 use super::facts::{NodeFacts, NodeObservation, TableName, Unseen, seen_nodes};
+use crate::consent::{Question, Risk, Subject, advice};
 use crate::groups::grouped;
 use crate::reason_code::{Consequence, ReasonCode};
 
@@ -89,40 +89,60 @@ pub struct Finding {
     /// The one line that a plan prints without `-v`, for a warning that every plan on the cluster repeats.
     #[serde(skip)]
     pub brief: Option<String>,
-    /// The cluster is sound, and the advice names the option or the `--accept` code that lets the run go on.
+    /// The cluster is sound, and the advice names the option that lets the run go on.
     #[serde(skip)]
     pub is_question: bool,
+    /// The harm that the check has found. It fails the check unless it has its answer.
+    #[serde(skip)]
+    pub question: Option<Question>,
 }
 
 impl Finding {
     /// A finding that concerns no particular node.
     pub(crate) fn new(check: &str, verdict: Verdict, saw: impl Into<String>, advice: impl Into<String>) -> Self {
         let (check, saw, advice) = (check.to_owned(), saw.into(), advice.into());
-        Self { check, verdict, node: None, saw, advice, brief: None, is_question: false }
+        Self { check, verdict, node: None, saw, advice, brief: None, is_question: false, question: None }
     }
 
-    /// A note of a check. Its row in the table of codes gives the verdict, so a harm fails the check.
+    /// A note of a check. Its row in the table of codes gives the verdict.
     pub(crate) fn note(check: &str, code: ReasonCode, saw: impl Into<String>, advice: impl Into<String>) -> Self {
         match code.consequence() {
             Consequence::Explanation => Self::new(check, Verdict::Limited, saw, advice),
             Consequence::Notice | Consequence::BeyondReach => Self::new(check, Verdict::Warned, saw, advice),
-            Consequence::Harm => {
-                let advice = format!("{} To go on as it is: --accept {}.", advice.into(), code.accept_code());
-                Self { is_question: true, ..Self::new(check, Verdict::Failed, saw, advice.trim_start()) }
-            }
         }
     }
 
-    /// A harm that the run would do. It fails the check unless the user has accepted it.
-    pub(crate) fn harm(check: &str, plan: &Plan, code: ReasonCode, saw: impl Into<String>, advice: &str) -> Self {
-        match plan.accepts(code.accept_code()) {
-            true => Self::new(check, Verdict::Warned, saw, advice),
-            false => Self::note(check, code, saw, advice),
-        }
+    /// A harm that the run would do. It fails the check unless it has its answer.
+    pub(crate) fn harm(check: &str, plan: &Plan, question: Question) -> Self {
+        let (verdict, advice) = match (plan.consent().answers(&question), question.site()) {
+            (false, _) => return Self::open(check, question),
+            (true, None) => (Verdict::Warned, question.safer.clone()),
+            (true, Some(_)) => (Verdict::Limited, String::new()),
+        };
+        Self { question: Some(question.clone()), ..Self::new(check, verdict, question.cause, advice) }
+    }
+
+    /// A question without an answer.
+    pub(crate) fn open(check: &str, question: Question) -> Self {
+        let finding = Self::new(check, Verdict::Failed, question.cause.clone(), advice::ways_on(&question));
+        Self { is_question: true, question: Some(question), ..finding }
+    }
+
+    /// The same for a harm of which nothing is left to say once it has its answer.
+    pub(crate) fn unless_answered(check: &str, plan: &Plan, question: Question) -> Option<Self> {
+        plan.consent().require(question).err().map(|question| Self::open(check, question))
+    }
+
+    /// Whether another method is to be taken if there is one. Only an answer about the site makes a harm go away.
+    pub(crate) fn is_obstacle(&self) -> bool {
+        self.verdict == Verdict::Failed || self.question.as_ref().is_some_and(|question| question.site().is_none())
     }
 
     /// The same as a warning, for a failure of something that the plan does not do.
-    pub(crate) fn waived(self) -> Self {
+    pub(crate) fn waived(mut self) -> Self {
+        if let Some(question) = self.question.as_ref().filter(|question| question.site().is_none()) {
+            self.advice.clone_from(&question.safer);
+        }
         Self { verdict: self.verdict.min(Verdict::Warned), ..self }
     }
 
@@ -214,8 +234,9 @@ impl Notes<'_> {
         self.findings.push(Finding { node, ..Finding::note(self.check, code, saw, advice) });
     }
 
-    fn harm(&mut self, plan: &Plan, code: ReasonCode, saw: impl Into<String>, advice: &str) {
-        self.findings.push(Finding::harm(self.check, plan, code, saw, advice));
+    /// A harm that the run as a whole would do.
+    fn harm(&mut self, plan: &Plan, risk: Risk, saw: impl Into<String>, safer: &str) {
+        self.findings.push(Finding::harm(self.check, plan, Question::new(risk, &Subject::CLUSTER, saw).safer(safer)));
     }
 
     /// Reports that `what` could not be read, with one finding for all nodes that share a cause.

@@ -4,14 +4,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Check, CheckInput, Inspect, Notes, STAGES_BEFORE_RUN, Stage, Verdict};
+use crate::consent::{Question, Risk, Subject, advice};
 use crate::ddl::ast::Kind;
-use crate::ordering::CLUSTER_HANG;
 use crate::plan::accounts::is_read_only;
 use crate::plan::facts::NodeFacts;
 use crate::plan::privileges::routine_word;
 use crate::plan::{AfterDrainTimeout, Level, Method, Need, PlannedStatement, When};
 use crate::quirk::Quirk;
 use crate::reason_code::ReasonCode;
+use std::sync::LazyLock;
 
 pub(super) const CHECK: Check = Check {
     name: "privileges",
@@ -193,10 +194,13 @@ fn privileges_for_run(input: &CheckInput<'_>, facts: &NodeFacts) -> Vec<(&'stati
         rights.push(("CONNECTION ADMIN", " The policy closes clients' sessions (after_drain_timeout)."));
     } else if input.plan.policy.move_pools && input.uses_rsu() {
         rights.push(("CONNECTION ADMIN", " The policy closes clients' sessions (move_pools)."));
-    } else if input.plan.adds_triggers() && !input.plan.accepts(CLUSTER_HANG) {
-        let why = " A client that begins to stream under the run's triggers must be closed, or the nodes can differ. \
-                   `--accept cluster-hang` takes that risk.";
-        rights.push(("CONNECTION ADMIN", why));
+    } else if input.plan.adds_triggers() && !input.plan.accepted.allows(Risk::ClusterHang, &Subject::CLUSTER) {
+        static WHY: LazyLock<String> = LazyLock::new(|| {
+            let cause =
+                " A client that begins to stream under the run's triggers must be closed, or the nodes can differ.";
+            format!("{cause} {}", advice::ways_on(&Question::new(Risk::ClusterHang, &Subject::CLUSTER, cause)))
+        });
+        rights.push(("CONNECTION ADMIN", &WHY));
     }
     rights
 }

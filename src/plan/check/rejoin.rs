@@ -2,7 +2,7 @@
 //! can set it again, fails with error 1677, and is voted out (measured on 10.11.19). Only its option file prevents that.
 
 use super::{Check, CheckInput, Inspect, Notes, STAGES_BEFORE_RUN};
-use crate::reason_code::ReasonCode;
+use crate::consent::Risk;
 
 pub(super) const CHECK: Check = Check {
     name: "rejoin",
@@ -25,6 +25,6 @@ fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
         let advice = format!(
             "To prevent that, put slave_type_conversions={setting} into each node's option file until the run ends, and SET GLOBAL it."
         );
-        notes.harm(input.plan, ReasonCode::ConversionWindow, saw, &advice);
+        notes.harm(input.plan, Risk::ConversionWindow, saw, &advice);
     }
 }

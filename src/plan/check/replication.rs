@@ -2,12 +2,10 @@
 //! Also checks that replication into the cluster can be stopped around DDL.
 
 use super::{Check, CheckInput, Finding, Inspect, Notes, STAGES_BEFORE_RUN, Verdict, has_privilege};
+use crate::consent::{Question, Risk, Subject};
 use crate::plan::analyze::wsrep_mode::{ROW_FORMAT_ONLY, is_never_in_row_format};
 use crate::plan::{Level, Method, PlannedStatement};
 use crate::reason_code::ReasonCode;
-
-/// The `--accept` code for DDL although the account cannot stop a node's SQL thread.
-pub(crate) const REPLICATION_STOPS: &str = "replication-stops";
 
 pub(super) const CHECK: Check = Check {
     name: "replication",
@@ -72,6 +70,7 @@ fn inspect_sql_threads(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
             "{saw} DDL can end its SQL thread and make it skip a transaction, and the account may not stop that thread."
         );
         let advice = format!("GRANT {} ON *.* TO {}. {STOP_THREADS_YOURSELF}", lacking.join(", "), facts.account);
-        notes.findings.push(Finding::harm(CHECK.name, input.plan, ReasonCode::ReplicationStops, saw, &advice).on(name));
+        let question = Question::new(Risk::ReplicationStops, &Subject::CLUSTER, saw).safer(advice);
+        notes.findings.push(Finding::harm(CHECK.name, input.plan, question).on(name));
     }
 }

@@ -1,7 +1,8 @@
 //! Checks that clients always have a node to write to. A node that refuses clients, or does not replicate its writes, is being
 //! worked on by somebody else. `read_only` on standbys is normal.
 
-use super::{ALL_STAGES, Check, CheckInput, Inspect, Notes, Verdict};
+use super::{ALL_STAGES, Check, CheckInput, Finding, Inspect, Notes, Verdict};
+use crate::consent::{Question, Risk, Subject};
 
 pub(super) const CHECK: Check = Check {
     name: "serving",
@@ -17,9 +18,6 @@ const RULES: &[(&str, &[&str], &str)] = &[
     ("innodb_read_only", &["OFF", "0"], "it refuses writes"),
 ];
 
-/// The `--accept` code for switching `read_only` off on one standby while the writer is out of rotation.
-const READ_ONLY_LIFTED: &str = "read-only-lifted";
-
 fn inspect_read_only(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
     if input.seen().next().is_some() && input.seen().all(|(_, facts)| facts.is_on("read_only")) {
         let saw = "read_only is ON on every node: none takes writes.";
@@ -32,12 +30,11 @@ fn inspect_read_only(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
         }
     }
     let Some(writer) = input.plan.writer.as_ref().filter(|_| input.uses_rsu()) else { return };
-    if let Some(standby) = writer.read_only_standby.as_ref().filter(|_| !input.plan.accepts(READ_ONLY_LIFTED)) {
-        notes.fail(
-            standby,
-            format!("Writes go to node {standby} while {} changes, and read_only is ON there.", writer.node),
-            format!("Set it to OFF there. Or add --accept {READ_ONLY_LIFTED}: the run switches it off for that time."),
-        );
+    if let Some(standby) = &writer.read_only_standby {
+        let saw = format!("Writes go to node {standby} while {} changes, and read_only is ON there.", writer.node);
+        let question =
+            Question::new(Risk::ReadOnlyLifted, &Subject::named(&[standby]), saw).safer("Set it to OFF there.");
+        notes.findings.extend(Finding::unless_answered(CHECK.name, input.plan, question).map(|it| it.on(standby)));
     }
 }
 

@@ -26,7 +26,7 @@ fn rolling_plan() -> Plan {
         nodes: Vec::new(),
         policy: Policy::default(),
         wanted: Override::Auto,
-        accepted: Vec::new(),
+        accepted: crate::consent::Consent::NONE,
         check_timeout: None,
         pauses_purge: false,
         writer: None,
@@ -145,9 +145,9 @@ fn a_roll_without_a_balancer_needs_a_word_of_consent() {
         worst(&run(Stage::BeforeRun, &input))
     };
     assert_eq!(verdict(&plan), Verdict::Failed);
-    plan.accepted.push("no-balancer".to_owned());
+    plan.accepted = "no-balancer".parse().unwrap();
     assert_eq!(verdict(&plan), Verdict::Passed);
-    plan.accepted.clear();
+    plan.accepted = crate::consent::Consent::NONE;
     plan.statements[0].execution = Execution::Toi { stall_model: None };
     assert_eq!(verdict(&plan), Verdict::Passed);
 }
@@ -423,14 +423,14 @@ fn a_roll_that_no_binary_log_would_get_needs_consent() {
             facts.version = version;
             facts.globals.insert("log_bin".to_owned(), "ON".to_owned());
         }
-        let plan = Plan { accepted: accepted.iter().map(ToString::to_string).collect(), ..rolling_plan() };
+        let plan = Plan { accepted: accepted.join(",").parse().unwrap(), ..rolling_plan() };
         let input = CheckInput { nodes: &nodes, plan: &plan, balancers: 1, tables: &[], leaving: None };
         run(Stage::BeforeRun, &input).into_iter().find(|finding| finding.check == "binlog").unwrap().verdict
     };
     // SUPER holds BINLOG REPLAY until 11.0.
     assert_eq!(verdict(OLD, &[]), Verdict::Passed);
     assert_eq!(verdict(NEW, &[]), Verdict::Unseen);
-    assert_eq!(verdict(NEW, &[NOT_IN_BINLOG]), Verdict::Warned);
+    assert_eq!(verdict(NEW, &["not-in-binlog"]), Verdict::Warned);
 }
 
 #[test]
@@ -443,7 +443,7 @@ fn a_long_turn_needs_time_and_room_to_catch_up() {
         let mut plan = rolling_plan();
         plan.passes = vec![crate::plan::Pass { method: Method::Rsu, statements: vec![plan.statements[0].index] }];
         plan.statements[0].estimate.node_seconds = Some(3600.0);
-        plan.accepted = accepted.iter().map(|code| (*code).to_owned()).collect();
+        plan.accepted = accepted.join(",").parse().unwrap();
         let input = CheckInput { nodes: &nodes, plan: &plan, balancers: 1, tables: &[], leaving: None };
         let worst =
             run(Stage::Plan, &input).into_iter().filter(|it| it.check == "catch-up").max_by_key(|it| it.verdict);

@@ -2,6 +2,7 @@
 //! Also names the bugs of this version that the plan can meet under the nodes' settings.
 
 use super::{ALL_STAGES, Check, CheckInput, Finding, Inspect, Notes, Stage, has_privilege};
+use crate::consent::{Question, Risk, Subject};
 use crate::plan::facts::NodeFacts;
 use crate::plan::{Level, Method};
 use crate::quirk::Quirk;
@@ -62,7 +63,11 @@ fn warn_of_purge(input: &CheckInput<'_>, reference: &NodeFacts, notes: &mut Note
             return;
         }
         let advice = "The run can prevent that only with RELOAD, and LOCK TABLES on the journal's database.";
-        let finding = Finding::harm(CHECK.name, input.plan, ReasonCode::PurgeStops, saw, advice);
+        let finding = Finding::harm(
+            CHECK.name,
+            input.plan,
+            Question::new(Risk::PurgeStops, &Subject::CLUSTER, saw).safer(advice),
+        );
         // The run may use another account than the plan.
         notes.findings.push(if notes.stage == Stage::Plan { finding.waived() } else { finding });
     }
@@ -81,7 +86,7 @@ fn ask_about_audit(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
          during the cut-over of a shadow table."
     );
     let advice = "SET GLOBAL server_audit_events = 'CONNECT' there until the run has ended.";
-    notes.harm(input.plan, ReasonCode::AuditCrash, saw, advice);
+    notes.harm(input.plan, Risk::AuditCrash, saw, advice);
 }
 
 /// An empty list of events stands for all.

@@ -4,26 +4,11 @@ use std::collections::{BTreeSet, HashSet};
 
 use super::ledger::{Ledger, Record, same_name};
 use super::planned::{FileState, PlannedFile};
+use crate::consent::{Consent, Question, Risk, Subject};
 use crate::failure::Failure;
 use crate::migration::{CHANGESET_MARK, Changeset, FileId, Rank};
 use crate::text::shell_word;
 
-/// Accepting this code records the new text of an applied file. It does not run again.
-pub(crate) const EDITED_FILE: &str = "edited-file";
-/// Accepting this code runs a new file that is not newer than the last applied one.
-pub(crate) const OUT_OF_ORDER: &str = "out-of-order";
-/// Accepting this code records a file under its new version. It does not run again.
-pub(crate) const RENUMBERED_FILE: &str = "renumbered-file";
-/// Accepting this code runs a file from its beginning, of which an earlier run has applied a part.
-pub(crate) const PARTLY_APPLIED: &str = "partly-applied";
-/// Accepting this code runs all files again in a database that was emptied.
-pub(crate) const START_OVER: &str = "start-over";
-/// Accepting this code runs all files of a folder in a database that has tables, but no record of that folder.
-pub(crate) const NONE_APPLIED: &str = "none-applied";
-/// Accepting this code runs a file, or a tool's statement, that has run before or may have.
-pub(crate) const RUN_AGAIN: &str = "run-again";
-/// Accepting this code takes it as applied.
-pub(crate) const PASS_OVER: &str = "pass-over";
 /// The check that names a file which has run before.
 pub(crate) const APPLIED_BEFORE: &str = "applied-before";
 
@@ -39,6 +24,10 @@ pub(crate) struct Candidate<'a> {
 }
 
 impl Candidate<'_> {
+    /// An answer holds for this text of the file, in all tenants.
+    fn subject(&self) -> Subject<'static> {
+        Subject::named(&[&self.id.name, &self.id.checksum])
+    }
     /// Whether the file runs again after an edit.
     pub(crate) fn repeats(&self) -> bool {
         self.rank.repeats || self.changeset.is_some_and(|it| it.runs_on_change || it.runs_always)
@@ -103,12 +92,12 @@ impl<'l> Matched<'l> {
     }
 }
 
-/// A database with its record of applied files, and the codes that the user accepted.
+/// A database with its record of applied files, and the user's answers.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Target<'a> {
     pub(crate) database: &'a str,
     pub(crate) ledger: &'a Ledger,
-    pub(crate) accepted: &'a [String],
+    pub(crate) consent: &'a Consent,
 }
 
 impl Target<'_> {
@@ -116,7 +105,7 @@ impl Target<'_> {
     /// but its tables are gone.
     ///
     /// # Errors
-    /// The first file that needs an `--accept` (exit 3).
+    /// The questions about its files (exit 3).
     pub(crate) fn pending_files_of_folder(
         &self,
         files: &[Candidate<'_>],
@@ -133,26 +122,30 @@ impl Target<'_> {
                 && !files[*at].rank.repeats
         });
         let last_of_folder = last.filter(|last| matched.records[*last].is_some_and(|record| record.in_folder));
-        let mut planned = Vec::new();
+        let (mut planned, mut open) = (Vec::new(), Vec::new());
+        let mut require =
+            |question: Question| open.extend(self.consent.require(question).err().map(Failure::unanswered));
         for (at, (file, record)) in files.iter().zip(&matched.records).enumerate() {
             let (is_there, is_named) = (taken.files.contains(&at), taken.named == Some(at));
             let runs = match record {
                 Some(record) if record.state == FileState::Partial => {
-                    !(is_named || record.is_begun && is_there)
-                        && self.check_partly_applied(file, record).map(|()| true)?
+                    let runs = !(is_named || record.is_begun && is_there);
+                    if runs && record.applied.is_none() {
+                        require(self.partly_applied(file, record));
+                    }
+                    runs
                 }
                 Some(record) if record.id.checksum == file.id.checksum && !file.runs_always => continue,
                 Some(_) if file.repeats() => true,
-                Some(record) => self.check_edited(file, record).map(|()| false)?,
+                Some(record) => {
+                    require(self.edited(file, record));
+                    false
+                }
                 None if !is_there && matched.is_never_to_run(at, file) => continue,
                 None if is_named || is_there && taken.named.is_none() => false,
-                None if matched.record_before_renumbering(file).is_some() => {
-                    planned.extend(
-                        matched
-                            .record_before_renumbering(file)
-                            .map(|record| self.check_renumbered(file, record))
-                            .transpose()?,
-                    );
+                None if let Some(record) = matched.record_before_renumbering(file) => {
+                    require(self.renumbered(file, record));
+                    planned.push(PlannedFile::new(self.database, &record.id, true, FileState::Undone));
                     false
                 }
                 None => {
@@ -164,7 +157,10 @@ impl Target<'_> {
                         .or_else(|| applied_file_not_older(file, &matched.absent))
                         .filter(|_| !file.rank.repeats && file.changeset.is_none())
                     {
-                        Some(later) => self.check_out_of_order(file, later).map(|()| true)?,
+                        Some(later) => {
+                            require(self.out_of_order(file, later));
+                            true
+                        }
                         None => !is_there,
                     }
                 }
@@ -173,7 +169,7 @@ impl Target<'_> {
             let file_to_run = runs.then(|| file.path.to_owned());
             planned.push(PlannedFile { file: file_to_run, ..PlannedFile::new(self.database, file.id, true, state) });
         }
-        Ok(planned)
+        Failure::asking_all(open).map_or(Ok(planned), Err)
     }
 
     /// The records that take back the baseline of the files from the one at `first` on.
@@ -183,7 +179,7 @@ impl Target<'_> {
         baselines.map(|record| PlannedFile::new(self.database, &record.id, true, FileState::Undone)).collect()
     }
 
-    /// Whether the journal, or else the user, says which of the files the database has. Records of other files do not.
+    /// Whether the journal says which of the files the database has. Records of other files do not.
     pub(crate) fn knows_position(&self, files: &[Candidate<'_>]) -> bool {
         let matched = Matched::of(files, self.ledger, false);
         let replaces_applied = |file: &Candidate<'_>| {
@@ -194,7 +190,6 @@ impl Target<'_> {
             || matched.records.iter().flatten().any(|record| record.in_folder)
             || files.iter().any(replaces_applied)
             || are_all_newer_than_applied(files, &matched.absent)
-            || self.accepted.iter().any(|code| code == NONE_APPLIED)
     }
 
     /// Whether `--once` lets a file run that was named on its own, outside a folder.
@@ -206,80 +201,67 @@ impl Target<'_> {
             .or_else(|| self.ledger.named(&file.id.name).filter(|_| has_version()))
         {
             None => Ok(true),
+            Some(record) if record.state == FileState::Partial && record.applied.is_some() => Ok(true),
             Some(record) if record.state == FileState::Partial => {
-                self.check_partly_applied(file, record).map(|()| true)
+                self.require(self.partly_applied(file, record)).map(|()| true)
             }
             Some(record) if record.id.checksum == file.id.checksum => Ok(file.runs_always),
             Some(_) if file.changeset.is_some() && file.repeats() => Ok(true),
-            Some(record) => self.check_edited(file, record).map(|()| false),
+            Some(record) => self.require(self.edited(file, record)).map(|()| false),
         }
     }
 
     fn start_over(&self, files: &[Candidate<'_>], taken: &Taken) -> Result<Vec<PlannedFile>, Failure> {
         let text = format!("Files are recorded as applied to `{}`, and that has no table.", self.database);
-        self.refuse_unless_accepted(START_OVER, &text, "runs all files again")?;
+        // The last run is part of the id, so that the answer does not hold when the database is emptied again.
+        let last_run = self.ledger.newest().map(|record| record.run.as_str()).max().unwrap_or_default();
+        self.require(Question::new(Risk::StartOver, &Subject::named(&[self.database, last_run]), text))?;
         let undo = |record: &Record| PlannedFile::new(self.database, &record.id, record.in_folder, FileState::Undone);
         let anew = Target { ledger: &Ledger::default(), ..*self }.pending_files_of_folder(files, taken, false)?;
         Ok(self.ledger.newest().map(undo).chain(anew).collect())
     }
 
-    fn check_partly_applied(&self, file: &Candidate<'_>, record: &Record) -> Result<(), Failure> {
-        if record.applied.is_some() {
-            return Ok(());
-        }
+    fn partly_applied(&self, file: &Candidate<'_>, record: &Record) -> Question {
         let (run, path, database) = (&record.run, file.path, self.database);
         if record.is_begun {
             let text = format!(
-                "`{database}` is a copy from the middle of run {run}, so it is unknown which of that run's files it has, from \
-                 `{path}` on."
+                "`{database}` is a copy from the middle of run {run}, so it is unknown which of that run's files it has."
             );
-            let by_hand = "First look which it has whole, and name the last of these with `--baseline FILE`.";
-            let effect = "runs all of them that come after the baseline, each from its beginning";
-            return self.refuse_unless_accepted(PARTLY_APPLIED, &text, effect).map_err(|failure| failure.hint(by_hand));
+            let by_hand = "First look which it has whole, and name the last of these with `--baseline FILE`. Each later one then runs \
+                           from its beginning.";
+            return Question::new(Risk::PartlyApplied, &Subject::named(&[run]), text).safer(by_hand);
         }
         let text = format!(
             "Run {run} has applied only a part of `{path}` to `{database}`. `schema history {run}` shows which."
         );
-        let by_hand =
-            format!("If you have applied the rest by hand, `--baseline {}` records it.", shell_word(file.path));
-        self.refuse_unless_accepted(PARTLY_APPLIED, &text, "runs it from its beginning")
-            .map_err(|failure| failure.hint(by_hand))
+        let by_hand = format!("If you have applied the rest by hand, `--baseline {}` records it.", shell_word(path));
+        Question::new(Risk::PartlyApplied, &Subject::named(&[run]), text).safer(by_hand)
     }
 
-    fn check_edited(&self, file: &Candidate<'_>, record: &Record) -> Result<(), Failure> {
-        let text = format!(
-            "`{}` was edited after it was applied to `{}` at {} UTC. Restore it, and put the change into a new file.",
-            file.path, self.database, record.at
-        );
-        self.refuse_unless_accepted(EDITED_FILE, &text, "takes the new text as applied, without running it")
+    fn edited(&self, file: &Candidate<'_>, record: &Record) -> Question {
+        let text =
+            format!("`{}` was edited after it was applied to `{}` at {} UTC.", file.path, self.database, record.at);
+        Question::new(Risk::EditedFile, &file.subject(), text).safer("Restore it, and put the change into a new file.")
     }
 
-    /// Refuses a renumbered file without `--accept`. With it, returns the record that marks the old name as undone.
-    fn check_renumbered(&self, file: &Candidate<'_>, record: &Record) -> Result<PlannedFile, Failure> {
+    fn renumbered(&self, file: &Candidate<'_>, record: &Record) -> Question {
         let text = format!(
             "`{}` has the text of `{}`, which was applied to `{}` at {} UTC and is no longer in the folder.",
             file.path, record.id.name, self.database, record.at
         );
-        let accepted = self.refuse_unless_accepted(RENUMBERED_FILE, &text, "takes it as applied under its new name");
-        accepted.map_err(|failure| {
-            failure.hint("To run these statements a second time, put the old file back beside it.")
-        })?;
-        Ok(PlannedFile::new(self.database, &record.id, true, FileState::Undone))
+        Question::new(Risk::RenumberedFile, &file.subject(), text)
+            .safer("To run these statements a second time, put the old file back beside it.")
     }
 
-    fn check_out_of_order(&self, file: &Candidate<'_>, later: &str) -> Result<(), Failure> {
-        let text = format!(
-            "`{}` has not run in `{}`, and is not newer than `{later}`, which has. If it has run in no database yet, give it a newer version.",
-            file.path, self.database
-        );
-        self.refuse_unless_accepted(OUT_OF_ORDER, &text, "runs it now")
+    fn out_of_order(&self, file: &Candidate<'_>, later: &str) -> Question {
+        let text =
+            format!("`{}` has not run in `{}`, and is not newer than `{later}`, which has.", file.path, self.database);
+        Question::new(Risk::OutOfOrder, &file.subject(), text)
+            .safer("If it has run in no database yet, give it a newer version.")
     }
 
-    fn refuse_unless_accepted(&self, code: &str, text: &str, then: &str) -> Result<(), Failure> {
-        if self.accepted.iter().any(|accepted| accepted == code) {
-            return Ok(());
-        }
-        Err(Failure::refused(format!("{text} Nothing was changed.")).hint(format!("`--accept {code}` {then}.")))
+    fn require(&self, question: Question) -> Result<(), Failure> {
+        self.consent.require(question).map_err(Failure::unanswered)
     }
 }
 
@@ -342,7 +324,7 @@ mod tests {
             .collect();
         let accepted: Vec<String> = options.split_whitespace().map(ToOwned::to_owned).collect();
         let baseline = ids.iter().position(|id| accepted.contains(&id.name));
-        let target = Target { database: "shop", ledger: &ledger, accepted: &accepted };
+        let target = Target { database: "shop", ledger: &ledger, consent: &Consent::from(accepted.clone()) };
         if options.contains("tables") && !target.knows_position(&files) {
             return Ok("unknown".to_owned());
         }
@@ -381,9 +363,9 @@ mod tests {
             ("", "1_a 2_b 3_c", "2_b", "=1_a =2_b +3_c"),
             ("1_a 2_b:baseline", "1_a 2_b 3_c", "2_b", "+3_c"),
             ("1_a:partial", "1_a 2_b", "1_a", "=1_a +2_b"),
-            ("1_a:partial", "1_a=fixed", PARTLY_APPLIED, "+1_a"),
-            ("1_a", "1_a=edited", EDITED_FILE, "=1_a"),
-            ("1_a 3_c", "1_a 2_b 3_c", OUT_OF_ORDER, "+2_b"),
+            ("1_a:partial", "1_a=fixed", "partly-applied", "+1_a"),
+            ("1_a", "1_a=edited", "edited-file", "=1_a"),
+            ("1_a 3_c", "1_a 2_b 3_c", "out-of-order", "+2_b"),
             ("1_a 2_b", "1_a", "emptied start-over", "-1_a -2_b +1_a"),
         ] {
             assert_eq!(pending(records, folder, options).as_deref(), Ok(expected), "{records} / {folder}");
@@ -416,16 +398,16 @@ mod tests {
     #[test]
     fn what_needs_a_word_is_refused_with_its_name() {
         for (records, folder, options, name, code) in [
-            ("1_a", "1_a=edited", "", "`1_a`", EDITED_FILE),
+            ("1_a", "1_a=edited", "", "`1_a`", "edited-file"),
             // A pipeline may pass the same baseline for ever.
-            ("1_a 3_c", "1_a=edited 3_c", "3_c", "`1_a`", EDITED_FILE),
-            ("1_a 3_c", "1_a 2_b 3_c", "3_c", "`2_b`", OUT_OF_ORDER),
-            ("1_a 3_c", "1_a 2_b", "", "`3_c`", OUT_OF_ORDER),
-            ("1_a", "1_b=other", "", "`1_b`", OUT_OF_ORDER),
-            ("1_a 2_b", "1_a 3_b=2", "", "`3_b`", RENUMBERED_FILE),
-            ("1_a:partial", "1_a", "", "`1_a`", PARTLY_APPLIED),
-            ("V1__a U1__a=down:partial", "V1__a", "", "`V1__a`", PARTLY_APPLIED),
-            ("1_a", "1_a", "emptied", "`shop`", START_OVER),
+            ("1_a 3_c", "1_a=edited 3_c", "3_c", "`1_a`", "edited-file"),
+            ("1_a 3_c", "1_a 2_b 3_c", "3_c", "`2_b`", "out-of-order"),
+            ("1_a 3_c", "1_a 2_b", "", "`3_c`", "out-of-order"),
+            ("1_a", "1_b=other", "", "`1_b`", "out-of-order"),
+            ("1_a 2_b", "1_a 3_b=2", "", "`3_b`", "renumbered-file"),
+            ("1_a:partial", "1_a", "", "`1_a`", "partly-applied"),
+            ("V1__a U1__a=down:partial", "V1__a", "", "`V1__a`", "partly-applied"),
+            ("1_a", "1_a", "emptied", "`shop`", "start-over"),
         ] {
             let refusal = pending(records, folder, options).unwrap_err();
             assert!(refusal.contains(name) && refusal.contains(code), "{records} / {folder}: {refusal}");

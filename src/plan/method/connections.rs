@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::decide::{Decision, shadow_table_reason};
+use crate::consent::Question;
 use crate::ddl::Reason;
-use crate::ordering::CLUSTER_HANG;
 use crate::plan::{Method, Override};
 use crate::reason_code::ReasonCode;
 use crate::sql::TableName;
@@ -36,20 +36,20 @@ pub(crate) struct Hang {
 
 impl Connections {
     /// Replaces a decision that could hang the cluster: by a roll if that needs no consent, by a shadow table if the
-    /// cluster cannot make that roll, or else by a refusal. `decide` gives the decision under a `--method`.
+    /// cluster cannot make that roll, or else by the question that is `open`. `decide` gives the decision under a `--method`.
     pub(crate) fn replace_if_it_could_hang(
         &self,
         mut decision: Decision,
         wanted: Override,
-        is_accepted: bool,
+        open: impl Fn(&Reason) -> Option<Question>,
         against_roll: Option<&str>,
         decide: impl Fn(Override) -> Decision,
     ) -> Decision {
         let Some(hang) = self.hang.as_ref().filter(|hang| hang.method == decision.method) else { return decision };
-        if is_accepted {
+        let Some(question) = open(&hang.reason) else {
             decision.reasons.push(hang.reason.clone());
             return decision;
-        }
+        };
         if hang.may_roll && hang.method != Method::Rsu && wanted == Override::Auto {
             const COULD_HANG: &str = "In TOI it could hang the cluster, if clients write to a connected table.";
             let roll = decide(Override::Rsu);
@@ -68,7 +68,7 @@ impl Connections {
                 }
             }
         }
-        Decision { open: vec![CLUSTER_HANG.to_owned()], ..Decision::new(Method::Refuse, vec![hang.reason.clone()]) }
+        Decision::asking(question)
     }
 
     /// What the clients of the connected tables notice of a statement in TOI.

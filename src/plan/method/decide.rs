@@ -1,6 +1,7 @@
 //! Chooses a schema change's method (TOI, RSU or a shadow table) or refuses it, and keeps every reason.
 
-use super::rejected_writes::{self, WRITES_REJECTED};
+use super::rejected_writes;
+use crate::consent::{Consent, Question, Risk, Subject, advice};
 use crate::ddl::{Compatibility, Condition, Reason, Rejection, Verdict, Writes};
 use crate::plan::{Estimate, Method, Override, Policy, Strategy};
 use crate::reason_code::ReasonCode;
@@ -26,7 +27,7 @@ impl Rolling {
 
 /// Everything that the decision on one schema change rests on.
 #[derive(Clone, Copy, Debug)]
-pub struct Question<'a> {
+pub struct Facts<'a> {
     /// The server changes definitions only and reads no row.
     pub metadata_only: bool,
     /// Why the statement would have different results on different nodes in TOI.
@@ -35,8 +36,8 @@ pub struct Question<'a> {
     pub shortest: f64,
     /// Whether old and new schema can live side by side.
     pub rsu: &'a Compatibility,
-    /// The codes of the RSU conditions that no guard trigger can enforce, so that the user must accept them.
-    pub promises: &'a [String],
+    /// The RSU conditions that no guard trigger can enforce, so that the user must accept them.
+    pub promises: &'a [Risk],
     /// The valid application statements that the guard triggers would reject.
     pub rejections: &'a [Rejection],
     /// The statement converts a table to InnoDB that clients know, and whose writes do not replicate until then.
@@ -59,8 +60,27 @@ pub struct Question<'a> {
     pub rolling: Rolling,
     /// The method given with `--method`.
     pub wanted: Override,
-    /// The codes that the user accepted.
-    pub accepted: &'a [String],
+    /// The statement, as its questions name it.
+    pub subject: &'a Subject<'a>,
+    /// As in [`crate::plan::Situation`].
+    pub consent: Option<&'a Consent>,
+}
+
+impl Facts<'_> {
+    fn allows(&self, risk: Risk) -> bool {
+        self.consent.is_some_and(|consent| consent.allows(risk, self.subject))
+    }
+
+    /// The questions on those conditions that the user has not accepted.
+    fn questions_on(&self, conditions: &[Condition]) -> Vec<Question> {
+        let mut open = Vec::new();
+        for condition in conditions {
+            if let Some(risk) = condition.risk().filter(|risk| !self.allows(*risk)) {
+                Question::new(risk, self.subject, condition.text.clone()).add_to(&mut open);
+            }
+        }
+        open
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -71,43 +91,46 @@ pub struct Decision {
     pub conditions: Vec<Condition>,
     /// Other ways to make the change, as advice for the user.
     pub alternatives: Vec<Reason>,
-    /// The codes that let a refused statement run, where accepting them is all that it takes.
-    pub open: Vec<String>,
+    /// The questions whose answers let a refused statement run, where that is all that it takes.
+    pub questions: Vec<Question>,
     /// Guard triggers enforce the conditions of RSU.
     pub guarded: bool,
 }
 
 impl Decision {
     /// Refuses a statement until the user has accepted a harm.
-    pub(crate) fn asking(harm: ReasonCode, text: String) -> Self {
-        Self { open: vec![harm.accept_code().to_owned()], ..Self::new(Method::Refuse, vec![Reason::new(harm, text)]) }
+    pub(crate) fn asking(question: Question) -> Self {
+        let reasons = vec![Reason::of_harm(question.risk, question.to_string())];
+        Self { questions: vec![question], ..Self::new(Method::Refuse, reasons) }
     }
 
     pub(crate) fn new(method: Method, reasons: Vec<Reason>) -> Self {
-        Self { method, reasons, conditions: Vec::new(), alternatives: Vec::new(), open: Vec::new(), guarded: false }
+        Self {
+            method,
+            reasons,
+            conditions: Vec::new(),
+            alternatives: Vec::new(),
+            questions: Vec::new(),
+            guarded: false,
+        }
     }
 }
-
-/// Accepting this code allows a TOI statement that stalls writes for longer than the policy says.
-pub(crate) const WRITE_STALL: &str = "write-stall";
-/// Accepting this code allows a roll of a statement whose old and new schema cannot live side by side.
-pub(crate) const ROLL_UNSAFE: &str = "roll-unsafe";
 
 /// A statement up to this many times as long as the shortest possible one still counts as brief: timings vary by more than that.
 const BRIEF_STALL_FACTOR: f64 = 1.5;
 
-pub fn decide(question: &Question) -> Decision {
-    let toi = toi_verdict(question);
-    let rsu = rsu_verdict(question);
-    match question.wanted {
-        Override::Toi => overridden(question, Method::Toi, toi),
-        Override::Rsu => overridden(question, Method::Rsu, rsu),
-        Override::ShadowTable => match question.shadow_table {
-            Some(Ok(())) => overridden(question, Method::ShadowTable, Suitability::yes(shadow_table_reason())),
-            Some(Err(why)) => overridden(question, Method::ShadowTable, Suitability::no(no_shadow_table(why))),
-            None => automatic(question, toi, rsu),
+pub fn decide(facts: &Facts) -> Decision {
+    let toi = toi_verdict(facts);
+    let rsu = rsu_verdict(facts);
+    match facts.wanted {
+        Override::Toi => overridden(facts, Method::Toi, toi),
+        Override::Rsu => overridden(facts, Method::Rsu, rsu),
+        Override::ShadowTable => match facts.shadow_table {
+            Some(Ok(())) => overridden(facts, Method::ShadowTable, Suitability::yes(shadow_table_reason())),
+            Some(Err(why)) => overridden(facts, Method::ShadowTable, Suitability::no(no_shadow_table(why))),
+            None => automatic(facts, toi, rsu),
         },
-        Override::Auto => automatic(question, toi, rsu),
+        Override::Auto => automatic(facts, toi, rsu),
     }
 }
 
@@ -134,22 +157,22 @@ impl Suitability {
     }
 }
 
-fn toi_verdict(question: &Question) -> Suitability {
-    if let Some(reason) = question.stays_here.filter(|reason| !reason.is(ReasonCode::RowsDifferInRoll)) {
-        // No `--accept` overrides this: nodes that diverge are what the tool exists to prevent.
+fn toi_verdict(facts: &Facts) -> Suitability {
+    if let Some(reason) = facts.stays_here.filter(|reason| !reason.is(ReasonCode::RowsDifferInRoll)) {
+        // No answer overrides this: nodes that diverge are what the tool exists to prevent.
         return Suitability::no(reason.clone());
     }
-    let limit = question.policy.max_stall.as_secs_f64();
-    let Some(stall) = question.toi.stall_seconds else {
+    let limit = facts.policy.max_stall.as_secs_f64();
+    let Some(stall) = facts.toi.stall_seconds else {
         let text = "The size of the table is not known, so in TOI all writes of the cluster could wait for any length of \
                     time.";
         return Suitability::no(Reason::new(ReasonCode::StallUnknown, text))
             .with_conditions(vec![write_stall("an unknown time")]);
     };
-    let worst = stall * question.uncertainty;
+    let worst = stall * facts.uncertainty;
     // Even a metadata-only change is slow with many partitions or with files to delete. But no policy forbids a statement that is
     // about as short as TOI can be.
-    if question.metadata_only && (worst <= limit || stall <= BRIEF_STALL_FACTOR * question.shortest) {
+    if facts.metadata_only && (worst <= limit || stall <= BRIEF_STALL_FACTOR * facts.shortest) {
         let text = "TOI runs it on all nodes at the same point of the replication order. Writes wait for a moment. \
                     Without a quiet moment, transactions and SELECTs on the table fail with error 1213 and must be retried; \
                     the server retries single writes itself, unless wsrep_retry_autocommit is 0.";
@@ -176,92 +199,91 @@ fn format_time_and_limit(time: f64, limit: f64) -> (String, String) {
 }
 
 fn write_stall(how_long: &str) -> Condition {
-    Condition {
-        code: WRITE_STALL.to_owned(),
-        text: format!("All writes of the cluster wait for {how_long}, and once sent the statement cannot be stopped."),
-    }
+    Condition::new(
+        Risk::WriteStall,
+        format!("All writes of the cluster wait for {how_long}, and once sent the statement cannot be stopped."),
+    )
 }
 
-fn rsu_verdict(question: &Question) -> Suitability {
-    if let Rolling::Nodes(nodes) = question.rolling
-        && nodes <= question.policy.min_serving
+fn rsu_verdict(facts: &Facts) -> Suitability {
+    if let Rolling::Nodes(nodes) = facts.rolling
+        && nodes <= facts.policy.min_serving
     {
         let text = format!(
             "A roll takes one node out of service. Only {nodes} serve now, and the policy requires {} to stay.",
-            question.policy.min_serving
+            facts.policy.min_serving
         );
-        // No `--accept` overrides this: the last serving nodes are never drained.
+        // No answer overrides this: the last serving nodes are never drained.
         return Suitability::no(Reason::new(ReasonCode::TooFewNodes, text));
     }
-    if let Some(misfits) = question.misfits {
-        // No `--accept` overrides incompatible rows: RSU would stop after its first node.
+    if let Some(misfits) = facts.misfits {
+        // No answer overrides incompatible rows: RSU would stop after its first node.
         return Suitability::no(misfits.clone());
     }
     let differs = |reason: &&Reason| reason.is_any(&[ReasonCode::RowsDiffer, ReasonCode::RowsDifferInRoll]);
-    if let Some(reason) = question.stays_here.filter(differs)
-        && question.rsu.verdict != Verdict::Unsafe
+    if let Some(reason) = facts.stays_here.filter(differs)
+        && facts.rsu.verdict != Verdict::Unsafe
     {
         return Suitability::no(reason.clone());
     }
-    match question.rsu.verdict {
+    match facts.rsu.verdict {
         Verdict::Safe => Suitability::yes(Reason::new(
             ReasonCode::RollSafe,
             "The old and the new schema are compatible, so RSU changes one node after the other, out of rotation, \
              while the others serve.",
         )),
-        Verdict::Conditional => conditional_rsu_verdict(question),
+        Verdict::Conditional => conditional_rsu_verdict(facts),
         Verdict::Unsafe => {
-            let mut all = question.rsu.conditions.clone();
-            all.push(Condition {
-                code: ROLL_UNSAFE.to_owned(),
-                text: "While nodes have different schemas, a row written on one node is lost or differs on another. \
-                       The application must not write to the table until every node is changed."
-                    .to_owned(),
-            });
+            let mut all = facts.rsu.conditions.clone();
+            all.push(Condition::new(
+                Risk::RollUnsafe,
+                "While nodes have different schemas, a row written on one node is lost or differs on another. \
+                 The application must not write to the table until every node is changed.",
+            ));
             let text = "RSU is not safe: replication breaks while nodes have different schemas.";
-            Suitability::no(Reason::new(ReasonCode::RollUnsafe, text)).with_conditions(all)
+            Suitability::no(Reason::of_harm(Risk::RollUnsafe, text)).with_conditions(all)
         }
     }
 }
 
 /// Judges RSU that is safe only under conditions. Each must be enforced by guard triggers, or accepted by the user.
-fn conditional_rsu_verdict(question: &Question) -> Suitability {
-    let guards = question.unguardable.is_none() && question.policy.allows(Strategy::Guards);
-    let kept = |condition: &&Condition| guards && !question.promises.contains(&condition.code);
+fn conditional_rsu_verdict(facts: &Facts) -> Suitability {
+    let guards = facts.unguardable.is_none() && facts.policy.allows(Strategy::Guards);
+    let kept = |condition: &&Condition| guards && condition.risk().is_some_and(|risk| !facts.promises.contains(&risk));
     let conditions: Vec<Condition> =
-        question.rsu.conditions.iter().filter(|condition| !kept(condition)).cloned().collect();
-    let open: Vec<&str> = unaccepted_codes(&conditions, question.accepted).collect();
+        facts.rsu.conditions.iter().filter(|condition| !kept(condition)).cloned().collect();
+    let open = Vec::from_iter(facts.questions_on(&conditions).into_iter().map(|question| question.risk.code()));
     if !open.is_empty() {
-        let why = question.unguardable.map_or(String::new(), |reason| format!(" {}", reason.text));
+        let why = facts.unguardable.map_or(String::new(), |reason| format!(" {}", reason.text));
         let text = format!("RSU is safe only under conditions that are not accepted yet: {}.{why}", open.join(", "));
         return Suitability::no(Reason::new(ReasonCode::RollConditionsOpen, text)).with_conditions(conditions);
     }
-    if unaccepted_codes(&question.rsu.conditions, question.accepted).next().is_none() {
-        let text = "RSU is safe under the conditions that you accepted with --accept.";
+    if conditions.len() == facts.rsu.conditions.len() {
+        let text = "RSU is safe under the conditions that you have accepted.";
         return Suitability::yes(Reason::new(ReasonCode::RollConditionsAccepted, text)).with_conditions(conditions);
     }
-    let accepts = |code: &str| question.accepted.iter().any(|accepted| accepted == code);
-    let unasked =
-        |one: &&Rejection| one.is_expected() && !accepts(WRITES_REJECTED) && !one.promise.is_some_and(accepts);
-    if question.rejections.iter().any(|one| unasked(&one)) {
+    let unasked = |one: &&Rejection| {
+        one.is_expected() && !facts.allows(Risk::WritesRejected) && !one.promise.is_some_and(|risk| facts.allows(risk))
+    };
+    if facts.rejections.iter().any(|one| unasked(&one)) {
         let text = rejected_writes::describe_rejections(
-            question.rejections.iter().filter(unasked),
-            question.roll_seconds.map(seconds),
+            facts.rejections.iter().filter(unasked),
+            facts.roll_seconds.map(seconds),
         );
-        let reason = Reason::new(ReasonCode::WritesRejected, format!("RSU would make valid statements fail. {text}"));
-        let condition = Condition { code: WRITES_REJECTED.to_owned(), text };
+        let reason = Reason::of_harm(Risk::WritesRejected, format!("RSU would make valid statements fail. {text}"));
+        let condition = Condition::new(Risk::WritesRejected, text);
         return Suitability::no(reason).with_conditions(conditions.into_iter().chain([condition]).collect());
     }
     const FENCED_ROLL_REASON: &str = "Triggers keep writes out of the table, and the nodes' rows are compared. Then one node after the \
                           other converts the table, and stays in rotation.";
     const GUARDED_ROLL_REASON: &str = "The old and the new schema are compatible while triggers refuse values that fit only one of them. \
                            So RSU changes one node after the other, out of rotation, while the others serve.";
-    let is_fenced = question.rejections.iter().any(|one| one.writes == Writes::All);
+    let is_fenced = facts.rejections.iter().any(|one| one.writes == Writes::All);
     let mut text = if is_fenced { FENCED_ROLL_REASON } else { GUARDED_ROLL_REASON }.to_owned();
-    if !question.rejections.is_empty() {
+    if !facts.rejections.is_empty() {
         text = format!(
             "{text} {}",
-            rejected_writes::describe_rejections(question.rejections.iter(), question.roll_seconds.map(seconds))
+            rejected_writes::describe_rejections(facts.rejections.iter(), facts.roll_seconds.map(seconds))
         );
     }
     Suitability {
@@ -286,28 +308,19 @@ fn leave_out_method() -> Reason {
     Reason::new(ReasonCode::MethodAuto, text)
 }
 
-fn unaccepted_codes<'a>(conditions: &'a [Condition], accepted: &'a [String]) -> impl Iterator<Item = &'a str> {
-    conditions.iter().map(|condition| condition.code.as_str()).filter(|code| !accepted.iter().any(|ok| ok == code))
-}
-
-/// Formats these codes as `--accept` options.
-fn accept_options(codes: &[String]) -> String {
-    codes.iter().map(|code| format!("--accept {code}")).collect::<Vec<_>>().join(" ")
-}
-
 /// Returns `answer`, or a rejection if the policy forbids the strategy `way`.
-fn reject_if_forbidden(question: &Question, way: Strategy, answer: Suitability) -> Suitability {
-    if !answer.acceptable || question.policy.allows(way) {
+fn reject_if_forbidden(facts: &Facts, way: Strategy, answer: Suitability) -> Suitability {
+    if !answer.acceptable || facts.policy.allows(way) {
         return answer;
     }
     let text = format!("The policy forbids the method `{}` (forbid).", way.name());
     Suitability::no(Reason::new(ReasonCode::WayForbidden, text))
 }
 
-fn automatic(question: &Question, toi: Suitability, rsu: Suitability) -> Decision {
-    let (toi, rsu) =
-        (reject_if_forbidden(question, Strategy::Toi, toi), reject_if_forbidden(question, Strategy::Rsu, rsu));
-    let toi = match toi.acceptable && question.needs_fence && (rsu.guarded || rsu.reason.code == WRITES_REJECTED) {
+fn automatic(facts: &Facts, toi: Suitability, rsu: Suitability) -> Decision {
+    let (toi, rsu) = (reject_if_forbidden(facts, Strategy::Toi, toi), reject_if_forbidden(facts, Strategy::Rsu, rsu));
+    let rejects_writes = rsu.reason.harm() == Some(Risk::WritesRejected);
+    let toi = match toi.acceptable && facts.needs_fence && (rsu.guarded || rejects_writes) {
         true => {
             let text = "A write just before the conversion in TOI would reach one node only.";
             Suitability::no(Reason::new(ReasonCode::ToiUnfenced, text))
@@ -317,15 +330,15 @@ fn automatic(question: &Question, toi: Suitability, rsu: Suitability) -> Decisio
     if toi.acceptable {
         return Decision::new(Method::Toi, vec![toi.reason]);
     }
-    let can_copy = matches!(question.shadow_table, Some(Ok(())));
+    let can_copy = matches!(facts.shadow_table, Some(Ok(())));
     if rsu.acceptable {
-        if can_copy && let Some(why) = question.rather_copy {
+        if can_copy && let Some(why) = facts.rather_copy {
             return Decision::new(Method::ShadowTable, vec![toi.reason, why.clone(), shadow_table_reason()]);
         }
         let mut reasons = vec![toi.reason, rsu.reason];
         // The preflight will refuse this roll, and can only name what the roll lacks.
-        if let Some(Err(why)) = question.shadow_table
-            && question.rather_copy.is_some_and(|reason| reason.is(ReasonCode::CannotRoll))
+        if let Some(Err(why)) = facts.shadow_table
+            && facts.rather_copy.is_some_and(|reason| reason.is(ReasonCode::CannotRoll))
         {
             reasons.push(Reason::new(ReasonCode::CannotRoll, format!("No shadow table can replace the roll. {why}")));
         }
@@ -334,41 +347,33 @@ fn automatic(question: &Question, toi: Suitability, rsu: Suitability) -> Decisio
     if can_copy {
         return Decision::new(Method::ShadowTable, vec![toi.reason, rsu.reason, shadow_table_reason()]);
     }
-    let (mut alternatives, mut open) = (Vec::new(), Vec::new());
-    if rsu.reason.code == WRITES_REJECTED || rsu.reason.is(ReasonCode::RollConditionsOpen) {
-        let codes: Vec<String> = unaccepted_codes(&rsu.conditions, question.accepted).map(ToOwned::to_owned).collect();
-        let open_ones = rsu.conditions.iter().filter(|it| codes.contains(&it.code) && it.code != WRITES_REJECTED);
-        let stated = String::from_iter(open_ones.map(|condition| format!(" {}", condition.text)));
-        alternatives.push(Reason::new(
-            ReasonCode::AcceptConditions,
-            format!(
-                "Roll it with RSU once the application meets the conditions: add {}.{stated}",
-                accept_options(&codes)
-            ),
-        ));
-        if question.policy.allows(Strategy::Rsu) {
-            open = codes;
-        }
+    let may_stall = !toi.conditions.is_empty() && facts.policy.allows(Strategy::Toi);
+    let stall = if may_stall { facts.questions_on(&toi.conditions) } else { Vec::new() };
+    if may_stall && stall.is_empty() {
+        return Decision { conditions: toi.conditions, ..Decision::new(Method::Toi, vec![toi.reason]) };
     }
-    if !toi.conditions.is_empty() {
-        let price = question.toi.stall_seconds.map_or_else(
-            || "a write stall of unknown length".to_owned(),
-            |stall| format!("a cluster-wide write stall of about {}", seconds(stall)),
-        );
-        alternatives.push(Reason::new(
-            ReasonCode::ToiInAWindow,
-            format!("Run it in TOI in a maintenance window, with {price}: --method toi --accept {WRITE_STALL}."),
-        ));
-    }
+    let alternatives = Vec::from_iter(may_stall.then(|| toi_in_a_window(facts, &stall)));
+    let may_roll =
+        facts.policy.allows(Strategy::Rsu) && (rejects_writes || rsu.reason.is(ReasonCode::RollConditionsOpen));
+    let questions = if may_roll { facts.questions_on(&rsu.conditions) } else { stall };
     let mut reasons = vec![toi.reason, rsu.reason];
-    if let Some(Err(why)) = question.shadow_table {
+    if let Some(Err(why)) = facts.shadow_table {
         reasons.push(no_shadow_table(why));
     }
-    Decision { alternatives, open, ..Decision::new(Method::Refuse, reasons) }
+    Decision { alternatives, questions, ..Decision::new(Method::Refuse, reasons) }
 }
 
-fn overridden(question: &Question, method: Method, answer: Suitability) -> Decision {
-    let open: Vec<String> = unaccepted_codes(&answer.conditions, question.accepted).map(ToOwned::to_owned).collect();
+fn toi_in_a_window(facts: &Facts, stall: &[Question]) -> Reason {
+    let price = facts.toi.stall_seconds.map_or_else(
+        || "a write stall of unknown length".to_owned(),
+        |stall| format!("a cluster-wide write stall of about {}", seconds(stall)),
+    );
+    let text = format!("Run it in TOI in a maintenance window, with {price}: {}.", advice::option(stall));
+    Reason::new(ReasonCode::ToiInAWindow, text)
+}
+
+fn overridden(facts: &Facts, method: Method, answer: Suitability) -> Decision {
+    let questions = facts.questions_on(&answer.conditions);
     let wanted = match method {
         Method::Rsu => "rsu",
         Method::ShadowTable => "shadow-table",
@@ -376,17 +381,10 @@ fn overridden(question: &Question, method: Method, answer: Suitability) -> Decis
     };
     let asked = Reason::new(ReasonCode::MethodOverride, format!("--method {wanted} was given."));
     let hopeless = !answer.acceptable && answer.conditions.is_empty();
-    if hopeless || !open.is_empty() {
-        let mut alternatives = Vec::new();
-        if !hopeless {
-            alternatives.push(Reason::new(
-                ReasonCode::AcceptConditions,
-                format!("To do it anyway, accept each condition by its code: {}.", accept_options(&open)),
-            ));
-        }
-        alternatives.push(leave_out_method());
+    if hopeless || !questions.is_empty() {
+        let alternatives = vec![leave_out_method()];
         let refused = Decision::new(Method::Refuse, vec![answer.reason, asked]);
-        return Decision { conditions: answer.conditions, alternatives, open, ..refused };
+        return Decision { conditions: answer.conditions, alternatives, questions, ..refused };
     }
     let Suitability { conditions, guarded, .. } = answer;
     Decision { conditions, guarded, ..Decision::new(method, vec![asked, answer.reason]) }
@@ -440,11 +438,11 @@ mod tests {
     }
 
     fn check(case: Case, expected: Method, code: &str) -> Vec<String> {
-        let accepted: Vec<String> = case.accepted.iter().map(|code| (*code).to_owned()).collect();
-        let codes = case.rsu.conditions.iter().map(|condition| condition.code.clone());
-        let promises: Vec<String> = codes.filter(|code| !case.kept.contains(&code.as_str())).collect();
+        let consent: Consent = case.accepted.join(",").parse().unwrap();
+        let risks = case.rsu.conditions.iter().filter_map(Condition::risk);
+        let promises: Vec<Risk> = risks.filter(|risk| !case.kept.contains(&risk.code())).collect();
         let max_stall = Duration::from_secs_f64(case.max_stall);
-        let decision = decide(&Question {
+        let decision = decide(&Facts {
             needs_fence: false,
             metadata_only: case.metadata_only,
             stays_here: None,
@@ -462,12 +460,13 @@ mod tests {
             policy: &Policy { max_stall, forbid: case.forbid, ..Policy::default() },
             rolling: Rolling::Nodes(case.nodes),
             wanted: case.wanted,
-            accepted: &accepted,
+            subject: &Subject::CLUSTER,
+            consent: Some(&consent),
         });
         assert_eq!(decision.method, expected, "{decision:?}");
         assert!(decision.reasons.iter().any(|reason| reason.code == code), "{decision:?}");
         assert_eq!(decision.guarded, code == "roll-guarded", "{decision:?}");
-        decision.open
+        decision.questions.iter().map(|question| question.risk.to_string()).collect()
     }
 
     #[test]
@@ -517,7 +516,7 @@ mod tests {
         assert_eq!(open, ["no-duplicates"]);
         let forbid = vec![Strategy::Rsu];
         let open = check(Case { rsu: rsu(), forbid, ..Case::default() }, Method::Refuse, "roll-conditions-open");
-        assert!(open.is_empty(), "the policy forbids it whatever is accepted");
+        assert_eq!(open, ["write-stall"], "the policy forbids the roll whatever is accepted");
         let accepted: &[&str] = &["no-nulls", "no-duplicates"];
         check(Case { rsu: rsu(), accepted, ..Case::default() }, Method::Rsu, "roll-conditions-accepted");
     }
@@ -533,7 +532,8 @@ mod tests {
         check(Case { rsu: rsu(), kept, ..Case::default() }, Method::Refuse, "roll-conditions-open");
         let accepted: &[&str] = &["single-writer"];
         check(Case { rsu: rsu(), kept, accepted, ..Case::default() }, Method::Rsu, "roll-guarded");
-        check(Case { rsu: rsu(), kept, accepted: both, ..Case::default() }, Method::Rsu, "roll-conditions-accepted");
+        // An answer that nobody has asked for takes no guard away.
+        check(Case { rsu: rsu(), kept, accepted: both, ..Case::default() }, Method::Rsu, "roll-guarded");
         // If the account may not create triggers, consent is still required.
         let unguardable = Some(Reason::new(ReasonCode::NoGuards, "The account lacks TRIGGER."));
         check(Case { rsu: rsu(), kept: both, unguardable, ..Case::default() }, Method::Refuse, "roll-conditions-open");
@@ -551,8 +551,8 @@ mod tests {
         };
         check(case(Writes::Replacing, &[], &[]), Method::Rsu, "roll-guarded");
         for (writes, seen) in [(Writes::Replacing, &["REPLACE"][..]), (Writes::Deleting, &[]), (Writes::Any, &[])] {
-            assert_eq!(check(case(writes.clone(), seen, &[]), Method::Refuse, WRITES_REJECTED), [WRITES_REJECTED]);
-            check(case(writes, seen, &[WRITES_REJECTED]), Method::Rsu, "roll-guarded");
+            assert_eq!(check(case(writes.clone(), seen, &[]), Method::Refuse, "writes-rejected"), ["writes-rejected"]);
+            check(case(writes, seen, &["writes-rejected"]), Method::Rsu, "roll-guarded");
         }
     }
 
@@ -573,7 +573,7 @@ mod tests {
             check(case, Method::Refuse, "rows-misfit");
         }
         // Incompatible rows do not matter in TOI: no row replicates between different schemas.
-        let accepted: &[&str] = &[WRITE_STALL];
+        let accepted: &[&str] = &["write-stall"];
         let case = Case { rsu: rsu(), misfits: misfits(), wanted: Override::Toi, accepted, ..Case::default() };
         check(case, Method::Toi, "method-override");
     }
@@ -581,7 +581,7 @@ mod tests {
     #[test]
     fn the_last_serving_nodes_are_never_drained_whatever_was_accepted() {
         check(Case { nodes: 2, ..Case::default() }, Method::Refuse, "too-few-nodes");
-        let accepted: &[&str] = &[ROLL_UNSAFE];
+        let accepted: &[&str] = &["roll-unsafe"];
         check(Case { nodes: 2, wanted: Override::Rsu, accepted, ..Case::default() }, Method::Refuse, "too-few-nodes");
     }
 
@@ -589,17 +589,17 @@ mod tests {
     fn an_override_needs_each_condition_that_was_printed() {
         check(Case { wanted: Override::Toi, ..Case::default() }, Method::Refuse, "stall-over-policy");
         check(
-            Case { wanted: Override::Toi, accepted: &[WRITE_STALL], ..Case::default() },
+            Case { wanted: Override::Toi, accepted: &["write-stall"], ..Case::default() },
             Method::Toi,
             "method-override",
         );
         let rsu = || compatibility(Verdict::Unsafe, &["no-orphans"]);
         check(
-            Case { wanted: Override::Rsu, rsu: rsu(), accepted: &[ROLL_UNSAFE], ..Case::default() },
+            Case { wanted: Override::Rsu, rsu: rsu(), accepted: &["roll-unsafe"], ..Case::default() },
             Method::Refuse,
             "roll-unsafe",
         );
-        let accepted: &[&str] = &[ROLL_UNSAFE, "no-orphans"];
+        let accepted: &[&str] = &["roll-unsafe", "no-orphans"];
         check(Case { wanted: Override::Rsu, rsu: rsu(), accepted, ..Case::default() }, Method::Rsu, "method-override");
     }
 

@@ -9,7 +9,7 @@
 //!
 //! The imitation is not complete. These valid statements fail until the last node has changed, and the plan names them:
 //!
-//! | guard of | still fails | the plan asks for `--accept writes-rejected` |
+//! | guard of | still fails | the plan asks `writes-rejected` |
 //! |---|---|---|
 //! | a unique key | REPLACE of a duplicate; an upsert of over 64 kB, or with `VALUES()` of the primary key | if recent queries hold one |
 //! | a type, NOT NULL, a check, a foreign key | a value that fits only one schema, even with IGNORE or without strict mode | if recent queries hold an IGNORE |
@@ -29,9 +29,6 @@ use crate::dml::Verb;
 use crate::plan::facts::TableName;
 use crate::sql::{Dialect, tokens};
 use crate::usage::{Columns, Reading, Seen, lower, uses};
-
-/// Accepting this code lets a statement roll whose guards reject statements that the application is expected to send.
-pub(crate) const WRITES_REJECTED: &str = "writes-rejected";
 
 /// The most queries that a message quotes.
 const MAX_QUOTED_QUERIES: usize = 3;

@@ -14,8 +14,6 @@ use crate::ddl::Lost;
 use crate::ddl::ast::{Class, Kind};
 use crate::sql::{Dialect, TableName, tokens};
 
-/// Accepting this code reverts a run of which something cannot come back.
-pub(crate) const PARTIAL_REVERT: &str = "partial-revert";
 /// The name of a revert's SQL in its plan. A text named `revert` would be read as a down migration.
 pub(crate) const REVERT_TEXT_NAME: &str = "inverses";
 

@@ -4,11 +4,11 @@ use std::cell::LazyCell;
 use std::collections::BTreeSet;
 
 use super::deterministic::ends_alike;
+use crate::consent::{Consent, Risk};
 use crate::ddl::Preparation;
 use crate::ddl::model::Catalog;
 use crate::migration::Unreadable;
 use crate::plan::analyze::analysis::Replacements;
-use crate::plan::method::rejected_writes::WRITES_REJECTED;
 use crate::plan::{
     Analyses, Analysis, Analyzer, Method, Override, PartOf, PlannedStatement, Situation, StatementRole, Strategy, build,
 };
@@ -27,10 +27,11 @@ impl Analyzer<'_> {
         if situation.wanted != Override::Auto || !situation.policy.allows(Strategy::Split) {
             return Ok(None);
         }
-        // Assume that the guards may reject writes. Whether the application is affected is checked later, for each part.
-        let accepted: Vec<String> = situation.accepted.iter().cloned().chain([WRITES_REJECTED.to_owned()]).collect();
-        let situation =
-            &Situation { accepted: &accepted, assumes_consent: !situation.accepts(WRITES_REJECTED), ..*situation };
+        // Assume that the guards may reject writes. Whether the application is affected is checked later, for each part. No other
+        // answer counts, because a split that needs one could take the place of a method that needs none.
+        let mut consent = Consent::NONE;
+        consent.add_for_all(Risk::WritesRejected);
+        let situation = &Situation { consent: Some(&consent), ..*situation };
         let mut replacements = kept.clone();
         replacements.extend(cheaper_splits(&whole.statements, situation));
         // The statements for which splitting has failed, and which stay as they were written.

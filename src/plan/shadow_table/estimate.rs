@@ -1,13 +1,12 @@
 //! How long a shadow table takes: its backfill, its proof, and the roll that builds its indexes. The factors are rough:
 //! `tests/bench/large-table` prints the estimate beside the real time.
 
-use crate::ddl::Reason;
+use crate::consent::{Question, Risk};
 use crate::ddl::model::{Key, Table};
+use crate::plan::Policy;
 use crate::plan::estimate::work::{Job, WorkKind};
 use crate::plan::estimate::{Amount, REPLICATED_CHUNK_SLOWDOWN, roll_seconds};
 use crate::plan::{LateIndexes, PlannedStatement, ShadowTable, Situation, VerifyRows};
-use crate::plan::{Policy, WRITE_STALL};
-use crate::reason_code::ReasonCode;
 use crate::text::seconds;
 
 /// The proof's time beside that of the server's own copy of the bare rows.
@@ -79,14 +78,15 @@ pub(in crate::plan) fn add_cut_over_stalls(statements: &mut [PlannedStatement], 
         estimate.stall_seconds = Some(stall);
         // About as many statements prepare the copy.
         estimate.total_seconds = estimate.total_seconds.map(|total| total + 2.0 * stall + proofs);
-        if copies > 1 && statements[place].outlasts_any_limit(situation.policy) && !situation.accepts(WRITE_STALL) {
+        if copies > 1 && statements[place].outlasts_any_limit(situation.policy) {
             let text = format!(
-                "{copies} tables are swapped together, so writes would wait for about {}; max_stall is {}. Put the DROP and the ADD \
-                 of each foreign key next to the changes of its own two tables. Or accept the wait: --accept {WRITE_STALL}.",
+                "{copies} tables are swapped together, so writes would wait for about {}; max_stall is {}.",
                 seconds(stall),
                 seconds(situation.policy.max_stall.as_secs_f64())
             );
-            statements[place].reasons.push(Reason::new(ReasonCode::StallOverPolicy, text));
+            let question = Question::new(Risk::WriteStall, &statements[place].source.subject(), text)
+                .safer("Put the DROP and the ADD of each foreign key next to the changes of its own two tables.");
+            statements[place].late_question = situation.open(question);
         }
     }
 }

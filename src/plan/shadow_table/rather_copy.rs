@@ -1,7 +1,6 @@
 //! When a statement that could roll takes a shadow table all the same.
 
 use crate::ddl::Reason;
-use crate::plan::method::rejected_writes::WRITES_REJECTED;
 use crate::plan::{Analysis, Method, Situation};
 use crate::reason_code::ReasonCode;
 
@@ -11,13 +10,11 @@ pub(in crate::plan) fn reason_to_prefer_copy(analysis: &Analysis, situation: &Si
     {
         return None;
     }
-    // Whoever accepts the conditions of a roll has chosen it.
-    let is_chosen = rolling.compatibility.conditions.iter().any(|condition| situation.accepts(&condition.code))
-        || situation.accepts(WRITES_REJECTED) && !situation.assumes_consent;
+
     let safer = |text: &str| Some(Reason::new(ReasonCode::CopyIsSafer, text));
-    if rolling.window.is_some() && !is_chosen {
+    if rolling.window.is_some() {
         safer("A roll would need a conversion window, in which a node that restarts is voted out.")
-    } else if !rolling.rejections.is_empty() && !is_chosen {
+    } else if !rolling.rejections.is_empty() {
         safer("A roll would need guards that reject some valid statements.")
     } else if let Some(why) = situation.against_roll {
         let text =

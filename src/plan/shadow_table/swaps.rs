@@ -5,6 +5,7 @@ use std::ops::RangeInclusive;
 
 use super::revertible_swap::OldTable;
 use super::{AlterStep, ShadowTable, keep_old, newly_cascading_parents};
+use crate::consent::{Question, Risk};
 use crate::ddl::Reason;
 use crate::plan::backfill::key_gaps::{KeyGap, key_gaps};
 use crate::plan::facts::TableName;
@@ -13,11 +14,6 @@ use crate::plan::{
     Amount, Analysis, Decision, Estimate, Execution, Method, Override, PlannedStatement, Situation, Strategy,
 };
 use crate::reason_code::ReasonCode;
-
-/// Accepting this code lets a dropped foreign key stay off while a table is rolled or copied.
-pub(crate) const FOREIGN_KEY_GAP: &str = "foreign-key-gap";
-/// Accepting this code lets a unique index be off between its drop and its add.
-pub(crate) const UNIQUE_KEY_GAP: &str = "unique-key-gap";
 
 impl Analysis {
     /// A sentence on why a copy would overflow the statement's new AUTO_INCREMENT column.
@@ -241,12 +237,11 @@ fn refuse_key_gap(
     situation: &Situation<'_>,
 ) {
     let Some(KeyGap { name, foreign_key, again, .. }) = prolonged_key_gap(analyses, decisions, at) else { return };
-    let (gap, what, harm) = match foreign_key.is_some() {
-        true => (ReasonCode::ForeignKeyGap, "foreign key", "orphans meanwhile, and deletes would not cascade"),
-        false => (ReasonCode::UniqueKeyGap, "unique index", "duplicates meanwhile"),
+    let (risk, what, harm) = match foreign_key.is_some() {
+        true => (Risk::ForeignKeyGap, "foreign key", "orphans meanwhile, and deletes would not cascade"),
+        false => (Risk::UniqueKeyGap, "unique index", "duplicates meanwhile"),
     };
-    let code = gap.accept_code();
-    if situation.accepts(code) || decisions[at..=again].iter().any(|it| it.method == Method::Refuse) {
+    if decisions[at..=again].iter().any(|it| it.method == Method::Refuse) {
         return;
     }
     let instead = match why.filter(|why| !why.is_empty()) {
@@ -254,11 +249,12 @@ fn refuse_key_gap(
         None => "With only ALTER TABLE statements in between, the tables are swapped with the key in force.".to_owned(),
     };
     let text = format!(
-        "The {what} `{name}` would be off until statement {}. Clients could write {harm}. {instead} To run it as it is: \
-         --accept {code}.",
+        "The {what} `{name}` would be off until statement {}. Clients could write {harm}.",
         analyses[again].index
     );
-    decisions[at] = Decision::asking(gap, text);
+    if let Some(question) = situation.open(Question::new(risk, &analyses[at].source.subject(), text).safer(instead)) {
+        decisions[at] = Decision::asking(question);
+    }
 }
 
 /// The decision for each statement of a common swap.
@@ -351,7 +347,7 @@ mod tests {
         assert_eq!(planned(sql, &[]).passes.len(), 1);
         let interrupted =
             sql.replace("ALTER TABLE u MODIFY", "CREATE TABLE x (id INT PRIMARY KEY); ALTER TABLE u MODIFY");
-        assert_eq!(planned(&interrupted, &[]).statements[0].open, ["unique-key-gap"]);
+        assert_eq!(planned(&interrupted, &[]).statements[0].asked_codes(), ["unique-key-gap"]);
     }
 
     #[test]
@@ -366,7 +362,7 @@ mod tests {
         assert!(fenced("ALTER TABLE u DROP KEY code; ALTER TABLE u ADD KEY (code)", &patient).is_empty());
         assert!(fenced(WIDEN, &Policy::default()).is_empty(), "one swap keeps the key in force");
         let unfenced = planned_under("10.11.19", WIDEN, &Policy { forbid: vec![Strategy::Guards], ..patient });
-        assert_eq!(unfenced.statements[3].open, ["foreign-key-gap"]);
+        assert_eq!(unfenced.statements[3].asked_codes(), ["foreign-key-gap"]);
     }
 
     #[test]
@@ -374,7 +370,7 @@ mod tests {
         let again =
             "ALTER TABLE c DROP FOREIGN KEY c_p; ALTER TABLE c ADD FOREIGN KEY (p) REFERENCES p (id) ON DELETE CASCADE";
         assert_eq!(swaps(&planned(again, &[])), [["c"]]);
-        assert_eq!(planned(again, &[Strategy::ShadowTable]).statements[0].open, ["foreign-key-gap"]);
+        assert_eq!(planned(again, &[Strategy::ShadowTable]).statements[0].asked_codes(), ["foreign-key-gap"]);
     }
 
     #[test]

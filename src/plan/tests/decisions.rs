@@ -211,7 +211,7 @@ fn a_temporary_table_may_become_a_real_one_unless_it_hides_another() {
         ("n (id INT PRIMARY KEY) PARTITION BY HASH (id)", false),
     ] {
         let create = &plan(&format!("CREATE TEMPORARY TABLE {definition}")).statements[0];
-        assert_eq!((create.method(), !create.open.is_empty()), (Method::Refuse, may_be_accepted), "{definition}");
+        assert_eq!((create.method(), !create.questions.is_empty()), (Method::Refuse, may_be_accepted), "{definition}");
     }
 }
 

@@ -20,6 +20,7 @@ pub use watch::{Earlier, EarlierFill, FencedSource, IfWritten, Replay, ReplayedC
 
 use super::files::planned::PlannedFiles;
 use super::{Method, Policy, Rates};
+use crate::consent::Consent;
 use crate::migration::FileSummary;
 use crate::sql::{Dialect, ServerVersion};
 
@@ -81,9 +82,9 @@ pub struct Plan {
     /// What the user asked for with `--method`.
     #[serde(default, skip_serializing_if = "Override::is_auto")]
     pub wanted: Override,
-    /// The codes of the conditions that the user accepted.
+    /// The answers of the command line and the terminal. [`Plan::consent`] has those of the policy too.
     #[serde(default)]
-    pub accepted: Vec<String>,
+    pub accepted: Consent,
     /// The time limit for the row checks of one statement. `None` for an offline plan, which makes none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub check_timeout: Option<Duration>,
@@ -173,8 +174,8 @@ impl Plan {
         self.statements.iter().filter(|statement| statement.method() == Method::Refuse)
     }
 
-    pub(crate) fn accepts(&self, code: &str) -> bool {
-        self.accepted.iter().any(|accepted| accepted == code)
+    pub(crate) fn consent(&self) -> Consent {
+        self.accepted.clone().and_site(&self.policy.accept)
     }
 
     /// The method that names a tool's statement. Where several statements replace it, those in TOI only prepare or clean up.

@@ -2,6 +2,7 @@
 
 use super::consequences::{Deletion, Dependent, Destroyed, Keeps, OldText};
 use super::watch::Watch;
+use crate::consent::{Question, Subject, WrittenAnswer};
 use crate::ddl::ast::{Class, ClauseSummary, Kind};
 use crate::ddl::{self, Algorithm, Compatibility, Condition, Lock, Reason};
 use crate::plan::facts::TableName;
@@ -51,10 +52,10 @@ pub struct PlannedStatement {
     /// The codes of those reasons that decided on the method.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub decided_by: Vec<String>,
-    /// For a refused statement: the `--accept` codes that would let it run, if nothing else is needed.
+    /// For a refused statement: the questions whose answers would let it run, if nothing else is needed.
     #[serde(skip)]
-    pub open: Vec<String>,
-    /// What had to be accepted for this method, or would have to be.
+    pub questions: Vec<Question>,
+    /// What had to be accepted for this method, or would have to be under `--method`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
     /// Other ways to make the change, as advice for the user.
@@ -84,6 +85,9 @@ pub struct PlannedStatement {
     /// The questions that the statement raises if clients write to certain tables. Only planning needs them.
     #[serde(skip)]
     pub if_written: Vec<IfWritten>,
+    /// A question on its method. It is asked last, when planning has found that the method works.
+    #[serde(skip)]
+    pub late_question: Option<Question>,
     /// The tables whose rows are compared on all nodes at the end of the run, because of this statement.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub verify_rows: Vec<TableName>,
@@ -192,6 +196,12 @@ pub struct StatementSource {
     /// The user's original statement, where `sql` replaces it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub written: Option<String>,
+    /// The id of the questions about the statement of which `sql` is a part or a replacement.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub question_id: Option<String>,
+    /// The answers that stand before the statement in its migration.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub answers: Vec<WrittenAnswer>,
     /// Identifies the user's statement, once a finished run has lost its values.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub digest: Option<String>,
@@ -210,6 +220,14 @@ pub struct StatementSource {
 }
 
 impl StatementSource {
+    /// What a question about the statement names. The parts of a split share it.
+    pub(crate) fn subject(&self) -> Subject<'_> {
+        let subject = match &self.question_id {
+            Some(id) => Subject::with_id(id),
+            None => Subject::statement(self.database.as_deref().unwrap_or_default(), &self.sql),
+        };
+        subject.answered_by(&self.answers)
+    }
     /// The default database and the settings under which the statement is written.
     pub(crate) fn setup(&self) -> SessionSetup {
         SessionSetup::in_database(self.database.as_deref()).with_migration_sets(&self.session)

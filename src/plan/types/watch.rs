@@ -1,6 +1,6 @@
 //! The triggers that a plan puts on a table between two statements, and what it replays or compares at their end.
 
-use crate::ddl::Reason;
+use crate::consent::Question;
 use crate::dml::Chunks;
 use crate::plan::GuardObject;
 use crate::plan::facts::TableName;
@@ -123,7 +123,7 @@ pub struct ReplayedUpdate {
 #[derive(Clone, Debug, PartialEq)]
 pub enum IfWritten {
     /// Such writes would be lost, or be wrong.
-    Harm { table: TableName, question: Reason },
+    Harm { table: TableName, question: Question },
     /// A fence rejects them, perhaps for longer than `max_stall`. The `advice` is a way to the same end without one.
     LongFence { table: TableName, advice: String },
 }

@@ -2,7 +2,7 @@
 
 use super::late::LateWatch;
 use super::wanted::{Purpose, WantedWatch};
-use crate::plan::shadow_table::swaps::FOREIGN_KEY_GAP;
+use crate::consent::{Consent, Risk};
 use crate::plan::{Analysis, Earlier, LateCheck, Method, PlannedStatement, Situation, Watch};
 use crate::reason_code::RowDefect;
 
@@ -21,12 +21,12 @@ pub(crate) fn defer_null_checks(analyses: &mut [Analysis], watches: &[LateWatch]
 pub(crate) const WITHOUT_FOREIGN_KEY_CHECKS: &str = "SET STATEMENT foreign_key_checks = 0 FOR ";
 
 /// Leaves out the search for orphans where the user has accepted them in that way. Any other new key is refused over orphans.
-pub(crate) fn drop_accepted_orphan_checks(analyses: &mut [Analysis], accepted: &[String]) {
-    let is_accepted = accepted.iter().any(|code| code == FOREIGN_KEY_GAP);
-    for analysis in
-        analyses.iter_mut().filter(|it| is_accepted && it.source.sql.starts_with(WITHOUT_FOREIGN_KEY_CHECKS))
-    {
-        analysis.data.data_checks.retain(|check| check.code != RowDefect::Orphans);
+pub(crate) fn drop_accepted_orphan_checks(analyses: &mut [Analysis], consent: &Consent) {
+    for Analysis { source, data, .. } in analyses {
+        if source.sql.starts_with(WITHOUT_FOREIGN_KEY_CHECKS) && consent.allows(Risk::ForeignKeyGap, &source.subject())
+        {
+            data.data_checks.retain(|check| check.code != RowDefect::Orphans);
+        }
     }
 }
 
@@ -60,7 +60,7 @@ pub(in crate::plan) fn attach(
         }
         if let Some(statement) = within.last_mut().filter(|last| last.method() != Method::Refuse) {
             statement.reasons.extend(earlier.is_none().then(|| wanted.fence_reason()));
-            statement.if_written.extend(wanted.questions_on(&watch, situation));
+            statement.if_written.extend(wanted.questions_on(&watch, &statement.source, situation));
             statement.watches.push(Watch { earlier, ..watch });
         }
     }

@@ -15,10 +15,9 @@ pub(super) mod triggers;
 pub(super) mod wanted;
 pub(super) mod write_watch;
 
-pub(crate) use source_check::{KEEP_CLIENT_VALUES, RECOMPUTE_VALUES, SourceCheck};
+pub(crate) use source_check::SourceCheck;
 pub(crate) use triggers::{
     RecordTable, WRITTEN_KEYS_COLUMNS, WRITTEN_KEYS_TABLE, WatchRecord, reject, reject_only_handlers,
 };
 pub use wanted::WantedWatch;
 pub(super) use write_watch::attach_watches;
-pub(crate) use write_watch::{COPIED_MEANWHILE, LOCK_RELEASED};

@@ -1,67 +1,76 @@
 //! What the plan says of a watch: which writes it rejects, how to do without it, and what is lost where it is not possible.
 
 use super::wanted::{Purpose, WantedWatch, Writes};
-use super::write_watch::{COPIED_MEANWHILE, is_stretched};
+use super::write_watch::is_stretched;
+use crate::consent::{Question, Risk};
 use crate::ddl::Reason;
-use crate::plan::{IfWritten, PlannedStatement, Situation, Watch};
+use crate::plan::{IfWritten, PlannedStatement, Situation, StatementSource, Watch};
 use crate::reason_code::ReasonCode;
 
 impl WantedWatch {
     /// Says what a client's write suffers without the triggers, and has the last statement ask. `why` rules the triggers out.
     pub(super) fn without_triggers(&self, why: &str, within: &mut [PlannedStatement], situation: &Situation<'_>) {
         let Self { table, from, .. } = self;
-        let (kind, harm) = match &self.purpose {
+        let (risk, harm) = match &self.purpose {
             // The rows are checked before NOT NULL is sent.
             Purpose::NotNull { .. } => return,
-            Purpose::Lock => (
-                ReasonCode::LockReleased,
-                format!("The migration locks {table}, and the run cannot keep writers out of it."),
-            ),
+            Purpose::Lock => {
+                (Risk::LockReleased, format!("The migration locks {table}, and the run cannot keep writers out of it."))
+            }
             Purpose::KeyGap { key, is_foreign: true } => (
-                ReasonCode::ForeignKeyGap,
+                Risk::ForeignKeyGap,
                 format!(
                     "The foreign key `{key}` would be off from statement {from} on. Clients could write orphans meanwhile, and \
                      deletes would not cascade."
                 ),
             ),
             Purpose::KeyGap { key, .. } => (
-                ReasonCode::UniqueKeyGap,
+                Risk::UniqueKeyGap,
                 format!(
                     "The unique index `{key}` would be off from statement {from} on. Clients could write duplicates."
                 ),
             ),
             _ => {
                 let (writes, harm) = self.rejected_writes();
-                (ReasonCode::CopiedMeanwhile, format!("From statement {from} on, nothing keeps out {writes}. {harm}"))
+                (Risk::CopiedMeanwhile, format!("From statement {from} on, nothing keeps out {writes}. {harm}"))
             }
         };
         // A quiet table may not stay so while a source is lost for good, a known name is unfilled, or a promise of the migration's own
         // is broken.
         let is_long = within.iter().any(is_stretched)
             && matches!(self.purpose, Purpose::Source { for_good: true, .. } | Purpose::Target { .. });
-        let always = is_long || matches!(kind, ReasonCode::LockReleased | ReasonCode::ForeignKeyGap);
-        let code = kind.accept_code();
-        let Some(statement) = within.last_mut().filter(|_| !situation.accepts(code)) else { return };
-        let question = Reason::new(kind, format!("{harm} {why} Stop the writers, or take the risk: --accept {code}."));
+        let always = is_long || matches!(risk, Risk::LockReleased | Risk::ForeignKeyGap);
+        let Some(statement) = within.last_mut() else { return };
+        let question = Question::new(risk, &statement.source.subject().on(table), format!("{harm} {why}"));
+        let Some(question) = situation.open(question.safer("Stop the writers first.")) else { return };
         match always {
             true => statement.ask(question),
             false => statement.if_written.push(IfWritten::Harm { table: table.clone(), question }),
         }
     }
 
-    /// The questions that the triggers of `watch` raise if clients write to its table.
-    pub(super) fn questions_on(&self, watch: &Watch, situation: &Situation<'_>) -> Vec<IfWritten> {
+    /// The questions that the triggers of `watch` raise for its last statement, if clients write to its table.
+    pub(super) fn questions_on(
+        &self,
+        watch: &Watch,
+        last: &StatementSource,
+        situation: &Situation<'_>,
+    ) -> Vec<IfWritten> {
         let Self { table, from, .. } = self;
+        let mut questions = Vec::new();
+        if let Purpose::Target { is_table: true, .. } = self.purpose {
+            let text = format!(
+                "Clients see {table} before it is filled, and an UPDATE of a row that is not there yet changes nothing."
+            );
+            let question = Question::new(Risk::CopiedMeanwhile, &last.subject().on(table), text)
+                .safer("Fill it under a new name, and rename it afterwards.");
+            questions
+                .extend(situation.open(question).map(|question| IfWritten::Harm { table: table.clone(), question }));
+        }
         let advice = match &self.purpose {
             // The migration has asked for that itself.
             Purpose::Lock => return Vec::new(),
-            Purpose::Target { is_table: true, .. } if !situation.accepts(COPIED_MEANWHILE) => {
-                let text = format!(
-                    "Clients see {table} before it is filled, and an UPDATE of a row that is not there yet changes nothing. Fill it \
-                     under a new name and rename it afterwards, or accept the loss: --accept {COPIED_MEANWHILE}."
-                );
-                return vec![IfWritten::Harm { table: table.clone(), question: Reason::new(ReasonCode::CopiedMeanwhile, text) }];
-            }
+
             Purpose::Target { .. } => "Fill it under a new name, and swap the names in one later statement.".to_owned(),
             Purpose::Chunks => "Compute the values into a new column, and let that take the old one's name in one later ALTER TABLE. \
                  Or copy the rows of one table into a new table of the same database, with an index on their primary key. To \
@@ -77,7 +86,9 @@ impl WantedWatch {
             ),
             _ => "Let the application stop using the source first, and remove that in a later migration.".to_owned(),
         };
-        Vec::from_iter(watch.rejects_ordinary_writes().then(|| IfWritten::LongFence { table: table.clone(), advice }))
+        questions
+            .extend(watch.rejects_ordinary_writes().then(|| IfWritten::LongFence { table: table.clone(), advice }));
+        questions
     }
 
     pub(super) fn replay_reason(&self) -> Reason {

@@ -12,12 +12,6 @@ use crate::plan::{Earlier, EarlierFill, FencedSource, Replay, Watch};
 use crate::sql::{Dialect, Function, tokens};
 use crate::usage::Thing;
 
-/// The `--accept` code that keeps what clients have stored in a backfill's new columns, although the backfill computes
-/// something else.
-pub(crate) const KEEP_CLIENT_VALUES: &str = "keep-client-values";
-/// The `--accept` code that overwrites such values.
-pub(crate) const RECOMPUTE_VALUES: &str = "recompute-values";
-
 /// The most rows of a fenced source that are compared. The journal keeps twelve bytes for each.
 pub(crate) const MOST_FENCED_ROWS: u64 = 100_000;
 

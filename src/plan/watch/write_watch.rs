@@ -20,11 +20,6 @@ use crate::plan::{
 use crate::reason_code::ReasonCode;
 use crate::text::thousands;
 
-/// The `--accept` code for losing what clients write while no trigger protects it.
-pub(crate) const COPIED_MEANWHILE: &str = "copied-meanwhile";
-/// Accepting this code lets clients write between LOCK TABLES and UNLOCK TABLES.
-pub(crate) const LOCK_RELEASED: &str = "lock-released";
-
 impl Watch {
     /// The fence that replaces a tool's LOCK TABLES on a table. It belongs to no run that could be resumed, and records nothing.
     pub(crate) fn of_lock(table: TableName) -> Self {
@@ -53,7 +48,7 @@ pub(crate) fn attach_watches(analyses: &[Analysis], planned: &mut [PlannedStatem
         {
             continue;
         }
-        if wanted.is_needless(within, &granted, situation) {
+        if wanted.is_needless(within, &granted) {
             wanted.keep_on_standby(number, within, situation);
         } else if let Some(why) = wanted.objection(within, situation) {
             wanted.without_triggers(&why, within, situation);
@@ -140,7 +135,7 @@ impl Granted {
                 statement.reasons.push(reason);
             }
         }
-        statement.if_written.extend(wanted.questions_on(&watch, situation));
+        statement.if_written.extend(wanted.questions_on(&watch, &statement.source, situation));
         statement.watches.push(watch);
     }
 }
@@ -243,11 +238,11 @@ impl WantedWatch {
     }
 
     /// Whether the triggers can be left out, given how the statements `within` their span will run, and the watches so far.
-    fn is_needless(&self, within: &[PlannedStatement], granted: &[Granted], situation: &Situation<'_>) -> bool {
+    fn is_needless(&self, within: &[PlannedStatement], granted: &[Granted]) -> bool {
         let is_chunked = |one: &PlannedStatement| one.is_decided_by(ReasonCode::InChunks);
         let mut units = within.iter().filter(|one| one.touches_cluster()).map(|one| Some(one.rows()?.unit));
         let is_one_transaction = units.next().flatten().is_some_and(|first| units.all(|unit| unit == Some(first)));
-        let is_long = || within.iter().any(|one| one.rows().is_some_and(|rows| rows.large));
+
         match &self.purpose {
             Purpose::Cascade { into } => !granted.iter().any(|Granted { wanted, .. }| {
                 (&wanted.table, wanted.until) == (into, self.until) && wanted.from <= self.from
@@ -255,10 +250,7 @@ impl WantedWatch {
             Purpose::Source { by: Remover::RowChange, .. } if is_one_transaction && !within.iter().any(is_chunked) => {
                 true
             }
-            // The user prefers the loss of some writes to a long fence.
-            Purpose::Source { .. } | Purpose::Target { .. } => {
-                self.replay.is_none() && situation.accepts(COPIED_MEANWHILE) && is_long()
-            }
+
             Purpose::Chunks | Purpose::Key { loses_source: false } => !within.iter().any(is_chunked),
             Purpose::Reliance | Purpose::NewValues => !within.iter().any(is_stretched),
             Purpose::Key { loses_source: true } => {
@@ -266,7 +258,11 @@ impl WantedWatch {
             }
             // Over a roll, a copy or chunks, the tables are swapped with the key in force, or the user has accepted the gap.
             Purpose::KeyGap { .. } => within.iter().any(is_stretched),
-            Purpose::Lock | Purpose::NotNull { .. } | Purpose::TriggerGap => false,
+            Purpose::Source { .. }
+            | Purpose::Target { .. }
+            | Purpose::Lock
+            | Purpose::NotNull { .. }
+            | Purpose::TriggerGap => false,
         }
     }
 

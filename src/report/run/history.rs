@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::deploy::tally_in_words;
+use crate::consent::WrittenAnswer;
 use crate::ddl::Algorithm;
 use crate::plan::{Estimate, Method};
 use crate::report::Style;
@@ -52,6 +53,9 @@ pub struct PastStatement {
     pub method: Method,
     pub algorithm: Option<Algorithm>,
     pub estimate: Estimate,
+    /// The answers that stood before it in its migration.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub answers: Vec<WrittenAnswer>,
     #[serde(skip_deserializing)]
     pub measured: Vec<NodeSeconds>,
     /// The time of the whole copy that has made the change. `measured` has only that of its swap.
@@ -95,7 +99,14 @@ pub(crate) fn tool_statements(statements: &[ToolStatement]) -> String {
         let state =
             run.as_ref().filter(|run| run.state != RunState::Done).map(|run| format!("{}: ", run.outcome_word()));
         let took = run.as_ref().map(|run| format!(", took {}, run {}", seconds(run.took()), run.run));
-        format!("  {number}. {}{sql} ({}{})\n", state.unwrap_or_default(), method.name(), took.unwrap_or_default())
+        let answers = run.iter().flat_map(|run| run.statements.last()).map(PastStatement::answer_lines);
+        let answers = String::from_iter(answers);
+        format!(
+            "  {number}. {}{sql} ({}{})\n{answers}",
+            state.unwrap_or_default(),
+            method.name(),
+            took.unwrap_or_default()
+        )
     };
     (1..).zip(statements).map(line).collect()
 }
@@ -124,7 +135,7 @@ pub fn history(runs: &[PastRun], style: Style) -> String {
         }
         page.extend(run.within.iter().map(|command| format!("  One statement of the command {command}.\n")));
         for statement in &run.statements {
-            let _ = writeln!(page, "  {}", statement.line());
+            let _ = write!(page, "  {}\n{}", statement.line(), statement.answer_lines());
         }
         for (node, time) in run.outcome["seconds"]["ddl_by_node"].as_object().into_iter().flatten() {
             let _ = writeln!(page, "  DDL on {node}: {}", seconds(time.as_f64()));
@@ -166,6 +177,12 @@ impl PastRun {
 }
 
 impl PastStatement {
+    fn answer_lines(&self) -> String {
+        String::from_iter(
+            self.answers.iter().map(|answer| format!("     {}\n", crate::report::one_line(&answer.to_string()))),
+        )
+    }
+
     fn line(&self) -> String {
         let Self { index, sql, method, estimate, .. } = self;
         let state = match self.state {

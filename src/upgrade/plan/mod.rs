@@ -4,7 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use super::check_names::{Check, Subject};
 use super::gcache::TransferForecast;
-use super::{Protocols, Runs, SettingChange, Step, Surroundings, Target, Turn, checks, packages, way_back};
+use super::{Protocols, Runs, SettingChange, Step, Surroundings, Target, Turn, checks, way_back};
+use crate::consent::{self, Consent, Question, Risk};
 use crate::plan::check::Verdict;
 use crate::plan::facts::{NodeObservation, seen_nodes};
 use crate::run::Direction;
@@ -25,9 +26,9 @@ pub struct UpgradePlan {
     pub checks: Vec<Check>,
     /// Whether there will be a way back, in a sentence.
     pub way_back: String,
-    /// The conditions that were accepted.
+    /// The user's answers.
     #[serde(default)]
-    pub accepted: Vec<String>,
+    pub accepted: Consent,
     /// For how long the cluster is watched after the last node, in seconds.
     #[serde(default)]
     pub watch_seconds: u64,
@@ -123,8 +124,23 @@ impl UpgradePlan {
         installs && self.direction == Direction::Forward && !self.changes_series()
     }
 
-    pub(crate) fn accepts(&self, code: &str) -> bool {
-        self.accepted.iter().any(|accepted| accepted == code)
+    /// Asks about what a step has found on one node. The answer to the plan's check of that code holds for all nodes.
+    pub(crate) fn require(&self, risk: Risk, node: &str, cause: impl Into<String>) -> Result<(), Question> {
+        if self.accepted.allows(risk, &self.target.subject()) {
+            return Ok(());
+        }
+        self.accepted.require(Question::new(risk, &self.target.subject().on(&node), cause))
+    }
+
+    /// The question of a check that an answer may overrule.
+    pub(crate) fn question_of(&self, check: &Check) -> Option<Question> {
+        let risk = Risk::parse(&check.code).filter(|_| check.acceptable)?;
+        Some(Question::new(risk, &self.target.subject(), check.text.clone()))
+    }
+
+    /// The questions of the checks that stand in the way.
+    pub(crate) fn questions(&self) -> Vec<Question> {
+        self.obstacles().filter_map(|check| self.question_of(check)).collect()
     }
 
     /// Whether a node goes to another series.
@@ -151,9 +167,9 @@ impl UpgradePlan {
         planned.is_some_and(|planned| planned.out_of_service.iter().any(|label| label == balancer))
     }
 
-    /// Whether `--accept` overrules a check.
+    /// Whether an answer overrules a check.
     pub(super) fn overrules(&self, check: &Check) -> bool {
-        check.acceptable && self.accepted.contains(&check.code)
+        self.question_of(check).is_some_and(|question| self.accepted.answers(&question))
     }
 
     /// The worst finding that was not accepted.
@@ -172,18 +188,25 @@ impl UpgradePlan {
     }
 }
 
+impl Target {
+    /// What the questions of an upgrade name.
+    fn subject(&self) -> consent::Subject<'static> {
+        consent::Subject::named(&[&self.version.to_string()])
+    }
+}
+
 pub(crate) fn make(
     nodes: &[NodeObservation],
     around: &Surroundings,
     target: &Target,
     direction: Direction,
-    accepted: &[String],
+    accepted: &Consent,
 ) -> UpgradePlan {
     let half_done = |name: &str| around.half_done.iter().position(|node| node == name);
     let writer = main_writer(nodes);
     let mixed = seen_nodes(nodes).any(|(_, facts)| target.compare_with_running(&facts.version_text) == Runs::No);
     // Somebody has said that a revision which no server shows is to be installed.
-    let again = target.restart || accepted.iter().any(|code| code == packages::REVISION_ACCEPT_CODE);
+    let again = target.restart || accepted.allows(Risk::PackageRevision, &target.subject());
     let mut planned: Vec<NodePlan> = nodes
         .iter()
         .map(|node| {
@@ -234,7 +257,7 @@ pub(crate) fn make(
         nodes: planned,
         checks: checks::all(&subject),
         protocols: around.protocols,
-        accepted: accepted.to_vec(),
+        accepted: accepted.clone(),
         watch_seconds: 0,
         away_seconds: around.away_seconds,
         settle_seconds: 0.0,

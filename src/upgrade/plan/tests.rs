@@ -1,6 +1,7 @@
 //! A healthy cluster, and one thing wrong with it at a time.
 
 use super::*;
+use crate::consent::Consent;
 use crate::plan::facts::{NodeFacts, NodeState, Unseen, healthy};
 use crate::upgrade::surroundings::Undrainable;
 use crate::upgrade::{Boot, Inventory, NextStart, Packages, ProviderVersion, newest_provider, provider_to_restore};
@@ -80,7 +81,7 @@ fn case() -> Case {
 }
 
 fn plan(case: &Case) -> UpgradePlan {
-    make(&case.nodes, &case.around, &Target::parse(case.target).unwrap(), case.direction, &[])
+    make(&case.nodes, &case.around, &Target::parse(case.target).unwrap(), case.direction, &Consent::NONE)
 }
 
 fn turns(plan: &UpgradePlan) -> Vec<(String, Step)> {
@@ -228,7 +229,7 @@ fn only_the_step_to_12_warns_of_its_removed_variables() {
 fn a_restart_takes_every_node() {
     let case = case();
     let target = Target { restart: true, ..Target::parse("10.11.18").unwrap() };
-    let plan = make(&case.nodes, &case.around, &target, case.direction, &[]);
+    let plan = make(&case.nodes, &case.around, &target, case.direction, &Consent::NONE);
     assert_eq!(turns(&plan).into_iter().map(|(_, step)| step).collect::<Vec<_>>(), [Step::Check; 3]);
     assert!(plan.verdict() < Verdict::Failed, "{plan:?}");
 }
@@ -292,7 +293,7 @@ fn a_release_or_a_package_of_the_same_numbers_is_not_taken_for_another() {
     on("10.11.19-MariaDB-log", "10.11.19-1.el9")(&mut case);
     let target = Target::parse(case.target).unwrap();
     case.around.available.clear();
-    let accepted = make(&case.nodes, &case.around, &target, case.direction, &["package-revision".to_owned()]);
+    let accepted = make(&case.nodes, &case.around, &target, case.direction, &"package-revision".parse().unwrap());
     assert_eq!((turns(&accepted), accepted.verdict()), (all.into(), Verdict::Warned));
     // Beside nodes that are still to be upgraded it does not stand in the way.
     case.nodes[1] = node("n2", "10.11.18-MariaDB-log");
@@ -431,7 +432,7 @@ fn accepting_a_condition_opens_only_that_one() {
     case.around.open_run = Ok(Some("Run 7 is open.".into()));
     let target = Target::parse(case.target).unwrap();
     let accept = ["no-balancer".to_owned(), "no-open-run".to_owned()];
-    let plan = make(&case.nodes, &case.around, &target, case.direction, &accept);
+    let plan = make(&case.nodes, &case.around, &target, case.direction, &accept.join(",").parse().unwrap());
     let obstacles: Vec<&str> = plan.obstacles().map(|check| check.code.as_str()).collect();
     assert_eq!(obstacles, ["no-open-run"]);
 }
@@ -516,7 +517,7 @@ fn a_new_provider_alone_takes_each_node_and_names_the_arbitrator() {
     case.around.arbitrators = vec!["third-site".into()];
     let provider = newest_provider(&case.nodes, &case.around).map(|it| it.to_string());
     let target = Target { provider, ..Target::parse("10.11.18").unwrap() };
-    let plan = make(&case.nodes, &case.around, &target, case.direction, &[]);
+    let plan = make(&case.nodes, &case.around, &target, case.direction, &Consent::NONE);
     assert_eq!((plan.turns().len(), plan.installs_server("n1"), plan.provider_for("n1")), (3, false, Some("26.4.27")));
     let said = crate::upgrade::human(&plan);
     assert!(said.contains("(garbd `third-site`) is left behind") && !said.contains("MDEV-31517"), "{said}");
@@ -528,7 +529,11 @@ fn the_old_provider_comes_back_only_while_it_can_join() {
     case.around.earlier_provider.insert("n1".into(), old);
     assert_eq!(provider_to_restore(&case.nodes, &case.around), None);
     let stays = Target { provider: Some("26.4.23".into()), ..Target::parse("10.11.18").unwrap() };
-    assert!(make(&case.nodes, &case.around, &stays, Direction::Back, &[]).obstacles().any(|it| it.code == "provider"));
+    assert!(
+        make(&case.nodes, &case.around, &stays, Direction::Back, &Consent::NONE)
+            .obstacles()
+            .any(|it| it.code == "provider")
+    );
     case.facts(2).provider_version = old.to_string();
     assert_eq!(provider_to_restore(&case.nodes, &case.around), Some(old));
 }
@@ -546,7 +551,7 @@ fn a_reboot_ends_nothing_but_its_node() {
         let mut case = case();
         case.around.boots = [("n1".into(), Ok(of_n1)), ("n2".into(), Ok(boot("2")))].into();
         let target = Target { restart: true, reboot: true, only, ..Target::parse("10.11.18").unwrap() };
-        let plan = make(&case.nodes, &case.around, &target, case.direction, &[]);
+        let plan = make(&case.nodes, &case.around, &target, case.direction, &Consent::NONE);
         assert_eq!(String::from_iter(plan.obstacles().map(|check| check.code.as_str())), expected);
     }
 }

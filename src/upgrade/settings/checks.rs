@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{CAN_START_CODE, READ_ONLY_CHANGES_CODE, SETTINGS_CHANGE_CODE};
+use crate::consent::Risk;
 use crate::plan::facts::NodeFacts;
 use crate::upgrade::check_names::{Check, Subject};
 
@@ -18,12 +18,18 @@ pub(in crate::upgrade) fn all(subject: &Subject) -> Vec<Check> {
         unknown.extend(next.unknown.iter().map(|why| (node, why.clone())));
     }
     let can_start = if !obstacles.is_empty() {
-        Check::fail(CAN_START_CODE, format!("A node would not come back. {}", texts_with_their_nodes(&obstacles)))
-            .acceptable()
+        Check::fail(
+            Risk::CanStart.code(),
+            format!("A node would not come back. {}", texts_with_their_nodes(&obstacles)),
+        )
+        .acceptable()
     } else if !unknown.is_empty() {
-        Check::warn(CAN_START_CODE, format!("The option files could not be read. {}", texts_with_their_nodes(&unknown)))
+        Check::warn(
+            Risk::CanStart.code(),
+            format!("The option files could not be read. {}", texts_with_their_nodes(&unknown)),
+        )
     } else {
-        Check::pass(CAN_START_CODE, "Each server can read its files, and will seek the other nodes.")
+        Check::pass(Risk::CanStart.code(), "Each server can read its files, and will seek the other nodes.")
     };
     let mut sentences = Vec::new();
     if !changes.is_empty() {
@@ -36,8 +42,8 @@ pub(in crate::upgrade) fn all(subject: &Subject) -> Vec<Check> {
         sentences.push("What `configure` changes is seen only after the start.".to_owned());
     }
     let settings = match sentences.is_empty() {
-        true => Check::pass(SETTINGS_CHANGE_CODE, "The option files give the values that the nodes run."),
-        false => Check::warn(SETTINGS_CHANGE_CODE, sentences.join(" ")),
+        true => Check::pass(Risk::SettingsChange.code(), "The option files give the values that the nodes run."),
+        false => Check::warn(Risk::SettingsChange.code(), sentences.join(" ")),
     };
     [can_start, settings].into_iter().chain(read_only(subject)).collect()
 }
@@ -62,7 +68,7 @@ fn read_only(subject: &Subject) -> Option<Check> {
     } else {
         return None;
     };
-    Some(Check::fail(READ_ONLY_CHANGES_CODE, text).acceptable())
+    Some(Check::fail(Risk::ReadOnlyChanges.code(), text).acceptable())
 }
 
 /// Says each text once, after the nodes of which it holds.

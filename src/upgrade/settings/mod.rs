@@ -12,13 +12,6 @@ use serde::{Deserialize, Serialize};
 use crate::plan::facts::{NodeFacts, provider_options};
 pub(crate) use next_start::{NextStart, Variable};
 
-/// The `--accept` code for a node that seems unable to come back.
-pub(crate) const CAN_START_CODE: &str = "can-start";
-/// The `--accept` code for a changed setting that the plan has not shown.
-pub(crate) const SETTINGS_CHANGE_CODE: &str = "settings-change";
-/// The `--accept` code for a restart that changes which nodes take writes.
-pub(crate) const READ_ONLY_CHANGES_CODE: &str = "read-only-changes";
-
 /// A setting of a node that its restart changes. A value is `None` if it is unknown or secret, or does not exist.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SettingChange {

@@ -5,10 +5,11 @@ use super::{Args, DRY_RUN_MESSAGE, EarlyEnd};
 use crate::cli::Global;
 use crate::cli::terminal::consent::Terminal;
 use crate::cli::terminal::run_view::{Ended, RunFormat, RunView};
-use crate::cli::terminal::{output, screen};
+use crate::cli::terminal::{output, questions, screen};
 use crate::cluster::Connector;
 use crate::cluster::journal::Journal;
 use crate::config::Settings;
+use crate::consent::Consent;
 use crate::engine::planner::{self, Planned};
 use crate::engine::runtime::pacer;
 use crate::engine::{self, Signals};
@@ -31,6 +32,8 @@ pub(super) struct Input<'a> {
     args: &'a Args,
     global: &'a Global,
     source: Source,
+    /// The answers of the command line and the terminal.
+    consent: Consent,
     pub(super) settings: Settings,
     pub(super) pacing: Pacing,
     /// Another run is paused, and this one goes first.
@@ -77,7 +80,8 @@ impl<'a> Input<'a> {
         let members = args.run.gone.connector_for_members(connector.clone(), &settings);
         let connector = tokio::join!(members, Journal::log_in_ahead(&connector)).0?;
         let (pacing, overtakes, resumed, is_planned_anew) = Default::default();
-        Ok((Self { args, global, source, settings, pacing, overtakes, resumed, is_planned_anew }, connector))
+        let consent = args.request.accept.consent();
+        Ok((Self { args, global, source, consent, settings, pacing, overtakes, resumed, is_planned_anew }, connector))
     }
 
     /// Refuses while another run is open, unless that is paused, has failed in a file that is corrected now, or was begun by
@@ -115,20 +119,32 @@ impl<'a> Input<'a> {
         view: &mut RunView,
     ) -> Result<Option<Ending>, Failure> {
         let (run, settings) = (&self.args.run, &self.settings);
-        if request.once == planner::Once::No || run.dry_run || !run.consent.yes && Terminal::open().is_some() {
+        if request.once == planner::Once::No || run.dry_run || !run.confirm.yes && Terminal::open().is_some() {
             return Ok(None);
         }
         let Some(id) = engine::earlier_attempt(request, connector, settings).await else { return Ok(None) };
         connector.close_kept_sessions().await;
         engine::take_over(
             engine::Way::Forward,
-            engine::Takeover::of(&id),
+            // A bare code that stands in a pipeline for ever is no answer to what has stopped this run.
+            engine::Takeover { answers: self.consent.clone().without_bare_codes(), ..engine::Takeover::of(&id) },
             connector,
             settings,
             view,
             &mut Signals::listen()?,
         )
         .await
+    }
+
+    /// Asks the questions of a refusal at the terminal. Fails unless they get a yes, which the next plan then has.
+    pub(super) async fn ask(&mut self, failure: Failure, connector: &Connector) -> Result<(), Failure> {
+        // Somebody else's drain would wait for our sessions while the person thinks.
+        connector.close_kept_sessions().await;
+        questions::answer(failure, &mut self.consent, self.settings.file.as_deref())?;
+        if let Source::Migration(request) = &mut self.source {
+            request.consent.clone_from(&self.consent);
+        }
+        Ok(())
     }
 
     /// Plans the migration, or checks a saved plan against today's. A plan without statements is only recorded.
@@ -138,7 +154,7 @@ impl<'a> Input<'a> {
                 return Err(EarlyEnd::idle(self.only_record(&saved.plan, connector).await?));
             }
             Source::Saved(saved) => {
-                let today = planner::recheck(connector, &self.settings, &saved.plan, &self.args.request.accept).await?;
+                let today = planner::recheck(connector, &self.settings, &saved.plan, &self.consent).await?;
                 refuse_another_plan(saved, &today.plan)?;
                 today
             }
@@ -172,7 +188,7 @@ impl<'a> Input<'a> {
             }
             return Ok(DRY_RUN_MESSAGE);
         }
-        run.consent.ask_non_destructive(&page, &connector.cluster_name().await, "Record this")?;
+        run.confirm.ask_non_destructive(&page, &connector.cluster_name().await, "Record this")?;
         engine::close_corrected(&plan.files, connector, &self.settings).await?;
         engine::record_files(&plan.files, connector, &self.settings).await?;
         Ok(match plan.files.all.iter().all(|file| file.state == FileState::Undone) {

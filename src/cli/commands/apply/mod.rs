@@ -7,18 +7,20 @@ mod stages;
 use std::path::PathBuf;
 
 use input::Input;
-pub(super) use stages::{RunOptions, Stages, refuse_what_is_refused};
+pub(super) use stages::{RunOptions, Stages};
 
 use crate::cli::Global;
 use crate::cli::gone_nodes::GoneNodes;
 use crate::cli::metrics::MetricsArg;
 use crate::cli::pacing::RunPacingArgs;
 use crate::cli::planning::RequestArgs;
-use crate::cli::terminal::consent::Consent;
+use crate::cli::terminal::consent::Yes;
 use crate::cli::terminal::detach::{self, Detach};
 use crate::cli::terminal::run_view::{Ended, RunFormat, RunView};
+use crate::cluster::Connector;
 use crate::config::{ConnectionArgs, Settings};
 use crate::failure::{ExitCode, Failure};
+use crate::run::Ending;
 use crate::run::pacing::Pacing;
 
 pub(super) const DRY_RUN_MESSAGE: &str = "This was a dry run: nothing was changed.";
@@ -26,7 +28,7 @@ pub(super) const DRY_RUN_MESSAGE: &str = "This was a dry run: nothing was change
 /// Plans a migration, runs it, and verifies that the nodes agree.
 ///
 /// Asks before it begins. Without a terminal to ask on, it does what destroys no data, and refuses the rest unless
-/// --yes or --accept data-loss is given. That holds for a DELETE without a condition too.
+/// --yes is given, or `data-loss` has its answer. That holds for a DELETE without a condition too.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -38,7 +40,7 @@ Examples:
   schema apply --database shop --to schema/
   schema apply --yes -e 'ALTER TABLE app.orders ADD COLUMN shipped DATETIME'
   schema apply --down --database app db/migrations/20260101_orders.sql
-  schema apply --format ndjson --accept new-column-unused migration.sql")]
+  schema apply --format ndjson --accept data-loss@3f9a21c7 migration.sql")]
 pub(crate) struct Args {
     #[command(flatten)]
     request: RequestArgs,
@@ -60,7 +62,7 @@ pub(super) struct RunArgs {
     #[command(flatten)]
     pub(super) detach: Detach,
     #[command(flatten)]
-    consent: Consent,
+    confirm: Yes,
     /// What to print while it runs.
     #[arg(long, value_enum, default_value_t)]
     format: Format,
@@ -93,7 +95,7 @@ impl RunArgs {
     }
 
     pub(super) fn options(&self) -> RunOptions {
-        RunOptions { format: self.format(), dry_run: self.dry_run, consent: self.consent, accepts: true }
+        RunOptions { format: self.format(), dry_run: self.dry_run, confirm: self.confirm }
     }
 
     pub(super) fn pacing(&self, settings: &Settings) -> Pacing {
@@ -143,21 +145,32 @@ async fn apply(args: &Args, global: &Global, view: &mut RunView) -> Result<Ended
     let stages = async {
         input.finish_earlier_attempt(&connector, view).await?;
         loop {
-            let planned = input.plan(&connector).await?;
-            args.request.write_script_if_wanted(&planned.plan)?;
-            let mut stages = Stages::new(args.run.options(), &connector, &input.settings, global, view);
-            let mut checked = stages.check(planned, input.pacing.clone()).await?;
-            stages.show(&mut checked).await?;
-            if !stages.ask(&mut checked).await? {
-                return Err(EarlyEnd::idle(DRY_RUN_MESSAGE));
-            }
-            let ending = stages.run_and_verify(checked).await?;
-            if !input.plans_anew_after(&ending) {
-                return Ok(Ended::Ran(ending));
+            match plan_and_run(args, global, &mut input, &connector, view).await {
+                Err(EarlyEnd::Failed(failure)) if !args.run.dry_run => input.ask(failure, &connector).await?,
+                Ok(ending) if input.plans_anew_after(&ending) => {}
+                ended => return ended.map(Ended::Ran),
             }
         }
     };
     let ended = watch.during(stages).await;
     connector.close_kept_sessions().await;
     ended
+}
+
+async fn plan_and_run(
+    args: &Args,
+    global: &Global,
+    input: &mut Input<'_>,
+    connector: &Connector,
+    view: &mut RunView,
+) -> Result<Ending, EarlyEnd> {
+    let planned = input.plan(connector).await?;
+    args.request.write_script_if_wanted(&planned.plan)?;
+    let mut stages = Stages::new(args.run.options(), connector, &input.settings, global, view);
+    let mut checked = stages.check(planned, input.pacing.clone()).await?;
+    stages.show(&mut checked).await?;
+    if !stages.ask(&mut checked).await? {
+        return Err(EarlyEnd::idle(DRY_RUN_MESSAGE));
+    }
+    Ok(stages.run_and_verify(checked).await?)
 }

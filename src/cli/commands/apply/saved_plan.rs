@@ -1,10 +1,11 @@
 //! `apply --plan`: a plan that was saved and reviewed.
 
-use super::stages::refuse_what_is_refused;
 use crate::cli::input::read_file;
+use crate::cli::refusal::refuse_what_is_refused;
+use crate::consent::{Question, Risk, Subject};
 use crate::failure::Failure;
 use crate::plan::Plan;
-use crate::stored::{Difference, REPLANNED, SavedPlan};
+use crate::stored::{Difference, SavedPlan};
 
 pub(super) fn read_plan(path: &std::path::Path) -> Result<SavedPlan, Failure> {
     let saved = SavedPlan::read(&read_file(path)?).map_err(|error| {
@@ -30,11 +31,12 @@ pub(super) fn refuse_another_plan(saved: &SavedPlan, today: &Plan) -> Result<(),
     let refused = |text, differences: Vec<String>| differences.into_iter().fold(Failure::refused(text), Failure::hint);
     match saved.difference(today) {
         None => Ok(()),
-        Some(Difference::Replanned(_)) if today.accepts(REPLANNED) => Ok(()),
         Some(Difference::Replanned(differences)) => {
             let text = "An earlier version made this plan. Its statements were planned anew, and would run in another way. \
                         Nothing was changed.";
-            Err(refused(text, differences).again_with(format!("--accept {REPLANNED}")))
+            let subject = Subject::named(&Vec::from_iter(differences.iter().map(String::as_str)));
+            let answered = today.accepted.require(Question::new(Risk::Replanned, &subject, text));
+            answered.map_err(|question| refused(text, differences).asking(vec![question]))
         }
         Some(Difference::Stale(changes)) => {
             let text = "The saved plan is stale: the cluster or the tables have changed since. Nothing was changed by this run.";

@@ -2,21 +2,23 @@
 
 use crate::cli::Global;
 use crate::cli::commands::plan::connected_tables;
-use crate::cli::commands::resume::after_ctrl_c;
-use crate::cli::refusal::with_next_steps;
-use crate::cli::terminal::consent::{Consent, Question, Terminal};
+use crate::cli::commands::resume::after_stop;
+use crate::cli::refusal::{asking_about_statements, refusal_below_plan, refuse_what_is_refused};
+use crate::cli::terminal::consent::{Confirmation, Terminal, Yes};
 use crate::cli::terminal::run_view::{RunFormat, RunView};
-use crate::cli::terminal::{output, screen};
+use crate::cli::terminal::{output, questions, screen};
 use crate::cluster::Connector;
 use crate::config::Settings;
+use crate::consent::{Consent, Risk};
 use crate::engine::planner::{self, Planned};
 use crate::engine::runtime::pacer;
 use crate::engine::{self, Signals};
 use crate::failure::Failure;
+use crate::plan::PlannedStatement;
 use crate::plan::check::Finding;
 use crate::plan::script::passes::script;
-use crate::plan::{DATA_LOSS, Plan, files};
-use crate::reason_code::{ReasonCode, UNTESTED_VERSION};
+use crate::plan::{Plan, files};
+use crate::reason_code::ReasonCode;
 use crate::report;
 use crate::run::Ending;
 use crate::run::pacing::Pacing;
@@ -26,9 +28,7 @@ pub(crate) struct RunOptions {
     pub(crate) format: RunFormat,
     /// Stop before the first change.
     pub(crate) dry_run: bool,
-    pub(crate) consent: Consent,
-    /// The command takes `--accept`.
-    pub(crate) accepts: bool,
+    pub(crate) confirm: Yes,
 }
 
 /// A plan with all that was found about it.
@@ -59,13 +59,35 @@ impl<'a> Stages<'a> {
         Self { options, connector, settings, global, view }
     }
 
-    /// Takes a plan through all stages, and watches for a hang meanwhile. `None` after a dry run.
-    pub(crate) async fn run_all(mut self, planned: Planned, pacing: Pacing) -> Result<Option<Ending>, Failure> {
-        let watch = self.view.hang_watch(self.connector);
+    /// Plans with the user's answers, and takes the plan through all stages. After an answer at the terminal it plans anew.
+    ///
+    /// `None` after a dry run, or if there is no plan.
+    pub(crate) async fn run_all(
+        mut self,
+        consent: Consent,
+        pacing: Pacing,
+        mut plan: impl AsyncFnMut(&Consent) -> Result<Option<Planned>, Failure>,
+    ) -> Result<Option<Ending>, Failure> {
+        let (watch, mut consent) = (self.view.hang_watch(self.connector), consent);
         let stages = async {
-            let mut checked = self.check(planned, pacing).await?;
-            self.show(&mut checked).await?;
-            if self.ask(&mut checked).await? { self.run_and_verify(checked).await.map(Some) } else { Ok(None) }
+            let checked = loop {
+                let agreed = async {
+                    let Some(planned) = plan(&consent).await? else { return Ok(None) };
+                    let mut checked = self.check(planned, pacing.clone()).await?;
+                    self.show(&mut checked).await?;
+                    Ok(self.ask(&mut checked).await?.then_some(checked))
+                };
+                match agreed.await {
+                    Err(failure) if !self.options.dry_run => {
+                        questions::answer(failure, &mut consent, self.settings.file.as_deref())?;
+                    }
+                    agreed => break agreed?,
+                }
+            };
+            match checked {
+                Some(checked) => self.run_and_verify(checked).await.map(Some),
+                None => Ok(None),
+            }
         };
         watch.during(stages).await
     }
@@ -123,7 +145,7 @@ impl<'a> Stages<'a> {
         if plan.dialect().version.is_untested() {
             let advice = "Try the migration on staging first.";
             warnings.push(Finding::note(
-                UNTESTED_VERSION,
+                ReasonCode::UntestedVersion.as_str(),
                 ReasonCode::UntestedVersion,
                 report::plan::untested_version_note(plan),
                 advice,
@@ -134,37 +156,45 @@ impl<'a> Stages<'a> {
 
     /// Whether somebody at a terminal is to be asked.
     fn can_ask_at_terminal(&self) -> bool {
-        !self.options.consent.yes && Terminal::open().is_some()
+        !self.options.confirm.yes && Terminal::open().is_some()
     }
 
     /// Refuses what may not run, and gets consent for the rest. False for a dry run.
     pub(super) async fn ask(&mut self, checked: &mut Checked) -> Result<bool, Failure> {
         let Checked { plan, findings, warnings, .. } = checked;
+        let has_shown_plan = self.options.dry_run && self.options.format == RunFormat::Human;
         if let Some(failure) = planner::failure(&*findings) {
-            return Err(failure);
+            return Err(if has_shown_plan { failure.below_its_questions() } else { failure });
         }
-        match refuse_what_is_refused(plan) {
-            Err(failure) if self.options.accepts => {
-                return Err(with_next_steps(failure, plan, std::env::args().skip(1)));
-            }
-            refused => refused?,
+        match has_shown_plan {
+            true => refusal_below_plan(plan).map_or(Ok(()), Err)?,
+            false => refuse_what_is_refused(plan)?,
         }
         if self.options.dry_run {
             return engine::balancers(plan, self.connector, self.settings).await.map(|_| false);
         }
-        if !self.options.consent.yes {
+        if !self.options.confirm.yes {
             self.get_consent(plan, warnings).await?;
         }
-        if !plan.accepts(DATA_LOSS) && plan.destroys().next().is_some() {
+        if !plan.open_losses().is_empty() {
             // Whoever resumes the run does not have to agree again.
-            plan.accepted.push(DATA_LOSS.to_owned());
+            plan.accepted.add_for_all(Risk::DataLoss);
         }
         Ok(true)
     }
 
     async fn get_consent(&mut self, plan: &Plan, warnings: &[Finding]) -> Result<(), Failure> {
         let (cluster, has_person) = (self.connector.cluster_name().await, self.can_ask_at_terminal());
-        let mut destroys: Vec<String> = plan.shown().destroys().map(ToString::to_string).collect();
+        let open = plan.open_losses();
+        let is_open =
+            |statement: &&PlannedStatement| !plan.accepted.allows(Risk::DataLoss, &statement.source.subject());
+        let shown = plan.shown();
+        let asked = shown
+            .statements
+            .iter()
+            .filter(|statement| has_person || !statement.destroys.is_empty() && is_open(statement));
+        let mut destroys = Vec::from_iter(asked.flat_map(|statement| &statement.destroys).map(ToString::to_string));
+        destroys.extend(open.iter().map(|question| question.safer.clone()).filter(|flaw| !flaw.is_empty()));
         if has_person {
             destroys.extend(plan.delete_all_losses().map(|loss| loss.to_string()));
             let reasons = plan.statements.iter().flat_map(|statement| &statement.reasons);
@@ -172,13 +202,13 @@ impl<'a> Stages<'a> {
             // Somebody else's drain would wait for our sessions while the person thinks.
             self.connector.close_kept_sessions().await;
         }
-        self.options.consent.get(&Question {
-            page: &|style| report::plan::human(&plan.shown(), warnings, self.global.detail(), style),
+        self.options.confirm.get(&Confirmation {
+            page: &|style| report::plan::human(&shown, warnings, self.global.detail(), style),
             cluster: &cluster,
             destroys,
-            accepted: plan.accepts(DATA_LOSS),
+
             words: "Run this",
-            option: if self.options.accepts { "--accept data-loss" } else { "--yes" },
+            refusal: Some(&|failure| asking_about_statements(failure, plan, open.clone())),
         })?;
         Ok(())
     }
@@ -189,34 +219,6 @@ impl<'a> Stages<'a> {
         engine::close_corrected(&plan.files, connector, settings).await?;
         let mut signals = Signals::listen()?;
         let ending = engine::apply_paced(plan, pacing, connector, settings, view, &mut signals).await?;
-        after_ctrl_c(ending, options.consent, connector, settings, view, &mut signals).await
+        after_stop(ending, options.confirm, connector, settings, view, &mut signals).await
     }
-}
-
-pub(crate) fn refuse_what_is_refused(plan: &Plan) -> Result<(), Failure> {
-    if plan.refused().next().is_none() {
-        return Ok(());
-    }
-    let mut failure = Failure::refused("The plan holds a statement that is refused. Nothing was changed.");
-    let shown = plan.shown();
-    let plan = report::files::fold_tenants(&shown);
-    let mut refused = plan.refused();
-    for statement in refused.by_ref().take(report::warnings::MOST_ALIKE) {
-        let why = statement.reasons.iter().filter(|reason| statement.decided_by.contains(&reason.code));
-        let why: Vec<&str> = why.map(|reason| reason.text.as_str()).collect();
-        let place = format!("Statement {} ({}:{})", statement.index, statement.source.file, statement.source.line);
-        let tenant = statement.source.tenant.as_ref().map_or(String::new(), |tenant| format!(" in {tenant}"));
-        failure = failure.hint(format!("{place}{tenant}: {}", why.join(" ")));
-        for harm in report::warnings::lasting_effects(statement) {
-            failure = failure.hint(format!("Warning: {}", harm.text));
-        }
-        for alternative in &statement.alternatives {
-            failure = alternative.text.lines().fold(failure, Failure::hint);
-        }
-    }
-    if let more @ 1.. = refused.count() {
-        failure = failure
-            .hint(format!("And {}. The plan lists all with `-v`.", report::count(more, "more refused statement")));
-    }
-    Err(failure)
 }

@@ -291,7 +291,7 @@ async fn apply(sandbox: &Sandbox, workload: &Workload, global: &Global) -> Resul
         return Err(failure);
     }
     let plan = planned.plan;
-    super::apply::refuse_what_is_refused(&plan)?;
+    crate::cli::refusal::refuse_what_is_refused(&plan)?;
     let mut signals = engine::Signals::listen()?;
     let view = RunView::new(RunFormat::Human, global);
     let watch = view.hang_watch(&connector);

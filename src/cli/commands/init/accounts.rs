@@ -4,7 +4,7 @@ use std::path::Path;
 
 use secrecy::{ExposeSecret, SecretString};
 
-use crate::cli::terminal::consent::Consent;
+use crate::cli::terminal::consent::Yes;
 use crate::cli::terminal::output::{self, Readers};
 use crate::cluster::facts::filters::use_unfiltered_database;
 use crate::cluster::{ClusterError, Connector, Session};
@@ -40,13 +40,13 @@ impl Logins<'_> {
         connector: &Connector,
         seen: &[NodeObservation],
         servers: Servers,
-        consent: Consent,
+        confirm: Yes,
     ) -> Result<Vec<(String, String)>, Failure> {
         let duties = [(AccountKind::Look, "defaults_file"), (AccountKind::Change, "change_defaults_file")];
         let grants: Vec<String> = duties.map(|(duty, _)| duty.grant(&account(duty.user(), self.host), servers)).into();
         let cluster = connector.cluster_name().await;
         let page = format!("Two accounts are created, with passwords of their own:\n  {}", grants.join("\n  "));
-        consent.ask_non_destructive(&page, &cluster, "Create them")?;
+        confirm.ask_non_destructive(&page, &cluster, "Create them")?;
         let serving = seen_nodes(seen).filter(|(_, facts)| facts.ready && facts.cluster_status == "Primary");
         let Some((node, _)) = serving.min_by_key(|(_, facts)| facts.is_on("read_only")) else {
             return Err(

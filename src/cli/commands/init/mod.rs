@@ -14,7 +14,7 @@ use secrecy::ExposeSecret;
 use super::status;
 use crate::balancer::{self, Recognised};
 use crate::cli::settings::read_only_refusal;
-use crate::cli::terminal::consent::{Consent, Terminal};
+use crate::cli::terminal::consent::{Terminal, Yes};
 use crate::cli::terminal::{output, screen};
 use crate::cli::{Global, block_on};
 use crate::cluster::{ClusterError, Connector, Session, catch_up, with_own_names};
@@ -58,7 +58,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "NAMESPACE/NAME", conflicts_with = "balancers")]
     kubernetes: Option<Kubernetes>,
     #[command(flatten)]
-    consent: Consent,
+    confirm: Yes,
     #[command(flatten)]
     connection: ConnectionArgs,
 }
@@ -232,7 +232,7 @@ async fn configure_cluster(
     let folder = output::folder_of(&at.file);
     let logins = Logins { folder, host: &args.account_host };
     let created =
-        if args.create_accounts { Some(logins.create(connector, &seen, servers, args.consent).await?) } else { None };
+        if args.create_accounts { Some(logins.create(connector, &seen, servers, args.confirm).await?) } else { None };
     let cluster = match &created {
         Some(keys) => keys.clone(),
         None => login_keys(&args.connection, &settings, at, folder, read_only)?,
@@ -264,7 +264,7 @@ async fn configure_cluster(
         }
         draft = draft.after(before);
     }
-    let may_ask = !read_only && !args.consent.yes && at.known.as_deref().is_none_or(is_untouched);
+    let may_ask = !read_only && !args.confirm.yes && at.known.as_deref().is_none_or(is_untouched);
     draft.accept.extend(questions::ask(connector, &settings, may_ask).await?);
     output::print(&write(&draft, at, read_only)?)?;
     let typed = folder.join(TYPED_LOGIN_FILE);

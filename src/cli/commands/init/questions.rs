@@ -5,35 +5,37 @@ use crate::cli::terminal::output;
 use crate::cluster::facts::disk_of;
 use crate::cluster::{Connector, Session};
 use crate::config::Settings;
+use crate::consent::{Question, SiteQuestion, advice};
 use crate::engine::runtime::named_locks;
 use crate::engine::runtime::replicas::find_audience;
 use crate::failure::Failure;
-use crate::plan::check::site_answers::{LARGE_COPY_BYTES, SiteQuestion};
+use crate::plan::check::LARGE_COPY_BYTES;
 
 /// The codes of the new answers. Where nobody can be asked, it prints what to write into the file.
 pub(super) async fn ask(connector: &Connector, settings: &Settings, may_ask: bool) -> Result<Vec<String>, Failure> {
     let shows_locks = connector.observe_all(named_locks::holders).await.iter().all(|seen| matches!(seen, Ok(Some(_))));
     let shown = [
         // No server records all writes of its clients.
-        (SiteQuestion::InsertIds, false),
-        (SiteQuestion::NamedLocks, shows_locks),
-        (SiteQuestion::Replicas, sees_all_replicas(connector).await),
-        (SiteQuestion::DiskSpace, !needs_unseen_disk(connector).await),
+        (&SiteQuestion::INSERT_IDS, false),
+        (&SiteQuestion::NAMED_LOCKS, shows_locks),
+        (&SiteQuestion::REPLICAS, sees_all_replicas(connector).await),
+        (&SiteQuestion::DISK_SPACE, !needs_unseen_disk(connector).await),
     ];
     let mut terminal = Terminal::open().filter(|_| may_ask);
     let mut answers = Vec::new();
-    for (question, is_shown) in shown {
-        let (code, claim) = (question.code(), question.claim());
-        if is_shown || question.is_answered_by(&settings.policy) {
+    for (site, is_shown) in shown {
+        if is_shown || settings.policy.accept.contains(&site.risk) {
             continue;
         }
+        let question = Question::about_site(site, site.stake);
         match &mut terminal {
             Some(terminal) => {
-                let text = format!("The servers do not show this, and runs need to know. Is it true that {claim}?");
-                answers.extend(terminal.ask_yes_no(&text).then(|| code.to_owned()));
+                let is_yes = terminal.ask(&question.to_string(), &[question], None).is_some();
+                answers.extend(is_yes.then(|| site.risk.to_string()));
             }
             None => output::print_folded(&format!(
-                "If {claim}, add \"{code}\" to the list `accept` under [policy]. Otherwise runs ask."
+                "{question} Runs ask about that, unless you {}",
+                advice::lasting_answer(site.risk)
             ))?,
         }
     }

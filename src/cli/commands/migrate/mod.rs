@@ -13,11 +13,12 @@ use tokio::process::{Child, Command};
 
 use address::EndpointAddress;
 
+use crate::cli::accept::AcceptArg;
 use crate::cli::gone_nodes::GoneNodes;
 use crate::cli::metrics::MetricsArg;
 use crate::cli::pacing::RunPacingArgs;
 use crate::cli::planning::{KeepArg, MethodArg};
-use crate::cli::terminal::consent::{Consent, Terminal};
+use crate::cli::terminal::consent::{Terminal, Yes};
 use crate::cli::terminal::next_step::ready_to_paste;
 use crate::cli::terminal::output::{self, Format};
 use crate::cli::terminal::run_view::RunView;
@@ -25,15 +26,15 @@ use crate::cli::{Global, child};
 use crate::cluster::Connector;
 use crate::cluster::facts::glance_all;
 use crate::config::{ConnectionArgs, Node, Settings, parse_duration};
+use crate::consent::Risk;
 use crate::endpoint::{Endpoint, Throwaway};
 use crate::engine::Signals;
 use crate::engine::migrate::{
-    Asking, Baseline, CommandLine, Ended, Migration, Question, Terms, choose_node, unreplicated_names,
+    Asking, Baseline, CommandLine, Ended, Inquiry, Migration, Terms, choose_node, unreplicated_names,
 };
 use crate::engine::planner::find_writer;
 use crate::engine::runtime::pacer::Pacer;
 use crate::failure::{ExitCode, Failure};
-use crate::plan::DATA_LOSS;
 use crate::report::printable;
 
 const TOOL_WAITS: &str = "While a statement waits for the window or at a hold, the tool gets no answer. Its own read timeout must be \
@@ -88,15 +89,14 @@ pub(crate) struct Args {
     /// How statements reach the nodes.
     #[arg(long, value_enum, default_value_t, value_name = "METHOD")]
     method: MethodArg,
-    /// Accept a condition: CODE for every statement, CODE@ID for the one that a refusal named; may be repeated.
-    #[arg(long, value_name = "CODE", value_delimiter = ',')]
-    accept: Vec<String>,
+    #[command(flatten)]
+    accept: AcceptArg,
     #[command(flatten)]
     pacing: RunPacingArgs,
     #[command(flatten)]
     keep: KeepArg,
     #[command(flatten)]
-    consent: Consent,
+    confirm: Yes,
     #[command(flatten)]
     metrics: MetricsArg,
     #[command(flatten)]
@@ -129,9 +129,12 @@ impl Args {
     }
 
     fn terms(&self) -> Terms {
-        let accepted = self.accept.iter().cloned().chain(self.consent.yes.then(|| DATA_LOSS.to_owned())).collect();
+        let mut consent = self.accept.consent();
+        if self.confirm.yes {
+            consent.add_for_all(Risk::DataLoss);
+        }
         Terms {
-            accepted,
+            consent,
             wanted: self.method.into(),
             forgets: self.forget,
             command_line: command_line::own_command_halves,
@@ -141,15 +144,18 @@ impl Args {
     fn asking(&self) -> Asking {
         match self.wait_for_answer {
             Some(limit) => Asking::Journal(limit),
-            None if !self.consent.yes && Terminal::open().is_some() => Asking::Terminal(ask_on_terminal),
+            None if Terminal::open().is_some() => Asking::Terminal(ask_on_terminal),
             None => Asking::Nobody,
         }
     }
 }
 
-fn ask_on_terminal(question: &Question) -> bool {
-    let text = printable(&format!("\nThe tool waits with this statement: {question}\nRun it?")).into_owned();
-    Terminal::open().is_some_and(|mut terminal| terminal.ask_yes_no(&text))
+fn ask_on_terminal(inquiry: &Inquiry, config: Option<&Path>) -> bool {
+    // A tool's statement can only be let through or refused here, so the opposite answer takes a new start.
+    let mut questions = inquiry.questions.clone();
+    questions.iter_mut().for_each(|question| question.opposite = None);
+    let shown = format!("The tool waits with this statement: {inquiry}");
+    Terminal::open().is_some_and(|mut terminal| terminal.ask(&shown, &questions, config).is_some())
 }
 
 async fn migrate(args: Args, global: &Global) -> Result<i32, Failure> {

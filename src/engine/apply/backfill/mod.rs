@@ -61,6 +61,7 @@ use super::context::tool_request::RowsLeft;
 use super::step::standby_fence;
 use crate::cluster::transaction::BEGIN_SQL;
 use crate::cluster::{ClusterError, Outcome, Session};
+use crate::consent::{Question, Risk};
 use crate::dml::{Chunks, updated_rows_clause};
 use crate::engine::runtime::reporter::Reporter;
 use crate::event::Event;
@@ -294,7 +295,8 @@ fn withheld_text_error(statement: &PlannedStatement, mark: Option<Mark>) -> Clus
 
 /// Whether a statement that cannot run in chunks may be sent as one transaction.
 fn may_stay_whole(cx: &Context<'_>, statement: &PlannedStatement) -> bool {
-    statement.rows().is_none_or(|rows| !rows.large) || cx.accepts(crate::plan::LARGE_WRITE_SET)
+    statement.rows().is_none_or(|rows| !rows.large)
+        || cx.consent().allows(Risk::LargeWriteSet, &statement.source.subject())
 }
 
 /// The dialect that the migration's SET statements have left for a statement.
@@ -326,16 +328,16 @@ async fn scope_if_chunked<'a>(
     }
     let mut objection = Box::pin(objections::why_not_chunkable(&mut cx.nodes, cx.plan, open, statement)).await?;
     if objection.is_none() && !is_planned {
-        objection = Box::pin(objections::why_not_unplanned(cx, rows)).await?;
+        objection = Box::pin(objections::why_not_unplanned(cx, statement, rows)).await?;
     }
     let Some(why) = objection else { return Ok(Some(scope)) };
     if !may_run_whole && !may_stay_whole(cx, statement) {
-        return Err(ClusterError::Unsupported(format!(
-            "Statement {} was not sent. It cannot run in chunks, because {why}. As one transaction it would hold the \
-             whole cluster up. To accept the wait: `schema resume --accept {}`.",
-            statement.index,
-            crate::plan::LARGE_WRITE_SET
-        )));
+        let cause = format!(
+            "Statement {} was not sent. It cannot run in chunks, because {why}. As one transaction it would hold the whole \
+             cluster up.",
+            statement.index
+        );
+        return Err(Question::new(Risk::LargeWriteSet, &statement.source.subject(), cause).into());
     }
     attempts.objection = Some(why);
     Ok(None)

@@ -3,13 +3,14 @@
 use super::dialect_of;
 use crate::cluster::facts::written::written_among;
 use crate::cluster::{ClusterError, Session};
+use crate::consent::{Question, Risk, advice};
 use crate::dml::{Head, Verb, assigned_by_trigger};
 use crate::engine::apply::context::Context;
 use crate::engine::apply::context::migration_session::MigrationSession;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::planner::ChunkCandidate;
 use crate::engine::scratch::session::TRIAL_STATEMENT_TIMEOUT;
-use crate::plan::{NO_ROLLBACK, Plan, PlannedStatement, RowWork, Trial, TriggerKind, WRITES_REJECTED};
+use crate::plan::{Plan, PlannedStatement, RowWork, Trial, TriggerKind};
 use crate::sql::TableName;
 
 pub(super) struct Trigger {
@@ -86,12 +87,18 @@ pub(super) async fn why_not_chunkable(
 }
 
 /// Why a statement that the plan has taken for small must not run in chunks: they would have raised a question.
-pub(super) async fn why_not_unplanned(cx: &mut Context<'_>, rows: &RowWork) -> Result<Option<String>, ClusterError> {
+pub(super) async fn why_not_unplanned(
+    cx: &mut Context<'_>,
+    statement: &PlannedStatement,
+    rows: &RowWork,
+) -> Result<Option<String>, ClusterError> {
+    let (consent, subject) = (cx.consent(), statement.source.subject());
     if let Trial::Impossible(why) = &rows.trial
-        && !cx.accepts(NO_ROLLBACK)
+        && let Err(question) = consent.require(Question::new(Risk::NoRollback, &subject, ""))
     {
+        let option = advice::option([&question]);
         return Ok(Some(format!(
-            "no trial can show that it will not fail half-way, because {why} (`--accept {NO_ROLLBACK}` takes chunks all the same)"
+            "no trial can show that it will not fail half-way, because {why} (`{option}` takes chunks all the same)"
         )));
     }
     if !rows.needs_fence {
@@ -100,11 +107,15 @@ pub(super) async fn why_not_unplanned(cx: &mut Context<'_>, rows: &RowWork) -> R
     if rows.standby_fence.is_empty() {
         return Ok(Some("they would need a fence, and no triggers are possible".to_owned()));
     }
-    let unaccepted = rows.standby_fence.iter().filter(|_| !cx.accepts(WRITES_REJECTED));
+    let question = |table| Question::new(Risk::WritesRejected, &subject.on(table), "");
+    let unaccepted = rows.standby_fence.iter().filter(|table| !consent.answers(&question(*table)));
     let unaccepted = unaccepted.map(|it| (it.clone(), 0.0)).collect();
     let written = written_among(cx.nodes.writer_observer().await?, &unaccepted).await?;
     Ok(written.first().map(|table| {
-        format!("they would need a fence on {table}, which clients write to (`--accept {WRITES_REJECTED}` allows that)")
+        format!(
+            "they would need a fence on {table}, which clients write to (`{}` allows that)",
+            advice::option([&question(table)])
+        )
     }))
 }
 

@@ -5,13 +5,16 @@
 
 use super::retries::Retries;
 use crate::cluster::{ClusterError, Outcome};
+use crate::consent::{Question, Risk, Subject};
 use crate::engine::apply::context::Context;
-use crate::plan::{LARGE_WRITE_SET, MAX_ROWS_PER_TRANSACTION, PlannedStatement};
+use crate::plan::{MAX_ROWS_PER_TRANSACTION, PlannedStatement};
 use crate::text::thousands;
 
 /// A statement has changed more rows than one write set may hold. Its transaction must be rolled back.
 pub(super) struct TooLarge {
     statement: usize,
+    /// The id of the questions about it.
+    id: String,
     rows: u64,
 }
 
@@ -31,20 +34,29 @@ impl TooLarge {
             most if may_be_chunked => most,
             // An INSERT that lists its rows holds no surprise. Without a table's size the plan has promised nothing.
             _ if work.whole.is_none() && work.parts.is_none() => return None,
-            _ if statement.estimate.rows.is_none() || cx.accepts(LARGE_WRITE_SET) => return None,
+            _ if statement.estimate.rows.is_none()
+                || cx.consent().allows(Risk::LargeWriteSet, &statement.source.subject()) =>
+            {
+                return None;
+            }
             _ => MAX_ROWS_PER_TRANSACTION,
         };
-        (rows > most).then_some(Self { statement: statement.index, rows })
+        (rows > most).then(|| Self {
+            statement: statement.index,
+            id: statement.source.subject().id().into_owned(),
+            rows,
+        })
     }
 
     pub(super) fn into_error(self, why_whole: Option<&str>) -> ClusterError {
-        ClusterError::Unsupported(format!(
+        let cause = format!(
             "Statement {} was rolled back. It changes {} rows, more than the plan expected, and as one transaction it would \
-             hold the whole cluster up.{} To accept the wait: `schema resume --accept {LARGE_WRITE_SET}`.",
+             hold the whole cluster up.{}",
             self.statement,
             thousands(self.rows),
             why_no_chunks_sentence(why_whole),
-        ))
+        );
+        Question::new(Risk::LargeWriteSet, &Subject::with_id(&self.id), cause).into()
     }
 }
 

@@ -19,8 +19,7 @@ pub(crate) struct Watcher {
     pub(crate) removed: BTreeSet<String>,
     /// The watches whose backfills have passed their check since the run last waited.
     pub(crate) checked: BTreeSet<String>,
-    /// The codes that this `resume` has accepted, in answer to a stop.
-    pub(crate) answers: Vec<String>,
+
     /// This process has looked for the triggers of a standby fence that an earlier one may have left.
     pub(crate) has_cleared_standby: bool,
 }

@@ -15,12 +15,13 @@ use std::time::Duration;
 
 use super::nodes::Nodes;
 use super::safeguard::gtid::Reserved;
+use super::safeguard::mode::Mode;
 use crate::cluster::{ClusterError, View};
+use crate::consent::{Consent, Subject};
 use crate::engine::runtime::active_run::ActiveRun;
 use crate::engine::runtime::pacer::Pacer;
 use crate::engine::runtime::signals::Halt;
 use crate::event::Event;
-use crate::ordering::CLUSTER_HANG;
 use crate::plan::Plan;
 use crate::run::{Answer, Fault, FaultKind, Measured};
 use aborts::AbortCounter;
@@ -38,6 +39,8 @@ pub(crate) const POLL: Duration = Duration::from_millis(10);
 pub(crate) struct Context<'a> {
     pub(crate) run: ActiveRun<'a>,
     pub(crate) plan: &'a Plan,
+    /// The answers of the `resume` that drives the run.
+    pub(crate) answers_to_stop: Consent,
     pub(crate) pass: CurrentPass<'a>,
     pub(crate) nodes: Nodes,
     /// [`Plan::runs_node_by_node`], which is asked at every step.
@@ -59,20 +62,26 @@ pub(crate) struct Context<'a> {
 }
 
 impl<'a> Context<'a> {
-    /// Whether the plan has accepted this code, or the `resume` that drives the run.
-    pub(crate) fn accepts(&self, code: &str) -> bool {
-        self.plan.accepts(code) || self.watcher.answers.iter().any(|answer| answer == code)
+    /// All answers: those of the plan, of the policy and of `resume`.
+    pub(crate) fn consent(&self) -> Consent {
+        self.plan.consent().and(&self.answers_to_stop)
+    }
+
+    /// Tells the safeguards about the next action, and which of them the user has waived.
+    pub(crate) fn set_mode(&mut self, mut mode: Mode) {
+        let consent = self.consent();
+        mode.waived = Mode::WAIVABLE.into_iter().filter(|risk| consent.allows(*risk, &Subject::CLUSTER)).collect();
+        self.nodes.mode = mode;
     }
 
     pub(crate) fn new(run: ActiveRun<'a>, plan: &'a Plan, mut nodes: Nodes) -> Self {
-        nodes.speller.accepts_hang = plan.accepts(CLUSTER_HANG);
-        nodes.accepted.clone_from(&plan.accepted);
         nodes.sender.wait_as_planned(&plan.policy);
         nodes.spares_absent = !plan.away.is_empty();
         nodes.heartbeat = Some(run.writer.heartbeat());
         Self {
             run,
             plan,
+            answers_to_stop: Consent::NONE,
             pass: CurrentPass { plan, number: 0 },
             nodes,
             runs_node_by_node: plan.runs_node_by_node(),
@@ -136,6 +145,9 @@ impl From<ClusterError> for Fault {
 
 /// A fault with the given message that keeps the number of the server's error.
 pub(crate) fn failed_by(error: &ClusterError, text: impl Into<String>) -> Fault {
+    if let ClusterError::Unanswered(question) = error {
+        return Fault { kind: FaultKind::Failed, text: text.into(), ..Fault::asking((**question).clone()) };
+    }
     Fault { error: error.number(), is_passing: error.is_transient(), ..failed(text) }
 }
 

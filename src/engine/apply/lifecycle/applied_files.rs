@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use crate::cluster::Connector;
 use crate::cluster::journal::{Journal, NewRun, RunRow};
 use crate::config::Settings;
+use crate::consent::{Consent, Question, Risk, Subject};
 use crate::engine::planner::Request;
 use crate::engine::runtime::journal_writer::JournalWriter;
 use crate::engine::runtime::past_runs::restored_since;
@@ -13,7 +14,6 @@ use crate::failure::{ExitCode, Failure};
 use crate::plan::Plan;
 use crate::plan::files::HISTORY_TABLE;
 use crate::plan::files::ledger::same_name;
-use crate::plan::files::pending::PASS_OVER;
 use crate::plan::files::planned::{FileState, PlannedFile, PlannedFiles};
 use crate::plan::files::progress::{Reached, records};
 use crate::run::{Outcome, RunKind, RunState, State};
@@ -52,22 +52,23 @@ pub(crate) async fn may_begin(journal: &mut Journal, files: &PlannedFiles) -> Re
 /// The refusal to go on with a stopped run whose work a restore has undone.
 pub(crate) async fn refusal_to_resume(
     run: &RunRow,
-    answers: &[String],
+    answers: &Consent,
     connector: &Connector,
     settings: &Settings,
 ) -> Option<Failure> {
-    if answers.iter().any(|code| code == PASS_OVER) {
+    let subject = Subject::named(&[&run.id]);
+    if answers.allows(Risk::PassOver, &subject) {
         return None;
     }
     let mut journal = Journal::new(connector.clone(), &settings.journal.database);
     let restored = restored_since(&mut journal, run).await;
     journal.close().await;
     Some(match restored {
-        Ok(restored) => Failure::refused(format!("{} Nothing was changed.", restored?))
-            .hint(format!(
-                "End the run, and apply the migration again. If nothing was restored, add `--accept {PASS_OVER}`."
-            ))
-            .next("schema abort"),
+        Ok(restored) => {
+            let safer =
+                "After a restore, end the run and apply the migration again. Otherwise what has run can be skipped.";
+            Failure::unanswered(Question::new(Risk::PassOver, &subject, restored?).safer(safer)).next("schema abort")
+        }
         Err(error) => error.into(),
     })
 }

@@ -48,6 +48,7 @@ pub(crate) async fn drive(
                         lacks_node: false,
                         keeps_copy: false,
                         way_on: WayOn::Resume,
+                        question: None,
                         statements: Vec::new(),
                     },
                     stopped_at,

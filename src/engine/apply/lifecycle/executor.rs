@@ -58,7 +58,7 @@ impl<'a> Executor<'a> {
     pub(crate) async fn execute(&mut self, state: &State, action: &Action, stop: &Stop) -> Answer {
         let (cx, rules) = (&mut self.cx, action.rules());
         self.gone_are_out = self.gone_are_out || members::keep_gone_out(cx).await;
-        cx.nodes.mode = Mode::of(rules, state, stop);
+        cx.set_mode(Mode::of(rules, state, stop));
         Box::pin(kill_dropped_statement(cx)).await;
         cx.nodes.sender.end_series().await;
         // The end of the run repeats this, and reports a failure.

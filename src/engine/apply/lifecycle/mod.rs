@@ -13,8 +13,9 @@ use super::context::Context;
 use super::context::tool_request::ToolRequest;
 use super::sender::binlog;
 use super::step::{members, stall_limit};
-use super::watch::{stops, write_watch};
+use super::watch::write_watch;
 use super::{earlier, session, trigger_cache, verify};
+use crate::consent::advice;
 use crate::engine::Signals;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::safeguard::mode::Mode;
@@ -44,11 +45,12 @@ pub(super) fn run_and_verify<'a>(
         }
         announce(&mut executor, command, left).await;
         Box::pin(executor.cx.nodes.begin_replication_watch()).await;
+        executor.cx.set_mode(Mode::CLEAN_UP);
         if executor.cx.plan.adds_triggers() {
             Box::pin(executor.cx.nodes.begin_streaming_watch(executor.is_resumed)).await;
         }
         if state.goal == Goal::Forward {
-            executor.cx.nodes.mode = Mode::before_first_action(&state);
+            executor.cx.set_mode(Mode::before_first_action(&state));
             if let Err(error) = Box::pin(earlier::triggers::replace_on_kept_tables(&mut executor.cx)).await {
                 state.stop_for(error.into());
             }
@@ -91,16 +93,7 @@ async fn clean_up(executor: &mut Executor<'_>, state: &State, ending: &mut Endin
         ending.outcome = Outcome::Undone;
         ending.left = vec!["A part of its rows may have changed.".to_owned()];
     }
-    if executor.is_resumed && ending.way_on == WayOn::Choose && ending.outcome.is_final() {
-        ending.text +=
-            "\n  Start the migration tool again. `schema migrate` then asks which values these rows are to have.";
-    }
-    // The question on a tool's fill is answered at the tool's next start, unless a copy keeps the run open.
-    let is_of_tools_fill = cx.plan.statements.iter().flat_map(|it| &it.watches).any(|watch| watch.earlier.is_some());
-    if is_of_tools_fill && ending.way_on == WayOn::Choose && !ending.outcome.is_final() {
-        ending.text += &stops::answers_to_resume();
-    }
-    cx.nodes.mode = Mode::CLEAN_UP;
+    cx.set_mode(Mode::CLEAN_UP);
     cx.nodes.sender.end_series().await;
     wind_up(cx, ending, state.goal, executor.gone_are_out).await;
     ending.outgrown = cx.outgrown && ending.outcome == Outcome::Refused;
@@ -132,6 +125,18 @@ async fn leave_servers_as_found(cx: &mut Context<'_>, goal: Goal, ending: &mut E
     }
 }
 
+/// Says how to answer the question at which a run has stopped.
+fn add_advice(ending: &mut Ending, plan: &Plan, is_resumed: bool) {
+    let Some(question) = &ending.question else { return };
+    ending.text += &match (ending.outcome.is_final(), plan.sent.is_some()) {
+        (false, _) => advice::for_resume(question),
+        (true, false) => format!(" {}", advice::sentences(std::slice::from_ref(question)).join(" ")),
+        (true, true) if is_resumed => "\n  Start the migration tool again. `schema migrate` then asks.".to_owned(),
+        // `migrate` asks by itself.
+        (true, true) => return,
+    };
+}
+
 /// What a run's summary says beside its ending.
 struct Facts {
     command: &'static str,
@@ -150,6 +155,7 @@ async fn conclude(executor: Executor<'_>, machine: &Machine, facts: Facts, mut e
     if let Some(stall) = cx.run.reporter.recorder.take_stall() {
         add_sentence(&mut ending, &stall);
     }
+    add_advice(&mut ending, plan, is_resumed);
     let standing = (!ending.outcome.is_final())
         .then(|| Standing::of(machine.plan(), machine.state()).with_copied(cx.copy.percent));
     let mut summary = json!({

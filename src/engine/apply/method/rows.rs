@@ -35,7 +35,7 @@ pub(crate) async fn run(cx: &mut Context<'_>) -> Answer {
             report_finished(cx, count, started);
             Answer::Done
         }
-        Err(error @ (ClusterError::Server { .. } | ClusterError::Unsupported(_))) => {
+        Err(error @ (ClusterError::Server { .. } | ClusterError::Unsupported(_) | ClusterError::Unanswered(_))) => {
             let failure = with_progress(cx, &statements, error.into()).await;
             if let Err(error) = Box::pin(remove_fences(cx)).await {
                 tracing::debug!("The triggers of a fence stay after a failed statement: {error}");
@@ -62,7 +62,7 @@ pub(super) async fn run_in_batch(cx: &mut Context<'_>, stop: &Stop) -> Result<Op
     cx.timings.seconds.rows += started.elapsed().as_secs_f64();
     match changed {
         Ok(count) => Ok(count.inspect(|count| report_finished(cx, *count, started)).map(|count| count.changed)),
-        Err(error @ (ClusterError::Server { .. } | ClusterError::Unsupported(_))) => {
+        Err(error @ (ClusterError::Server { .. } | ClusterError::Unsupported(_) | ClusterError::Unanswered(_))) => {
             Err(Answer::Failed(with_progress(cx, &statements, error.into()).await))
         }
         Err(error) => Err(Answer::Unsure(error.to_string())),

@@ -13,6 +13,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout_at};
 
 use crate::cluster::{ClusterError, Node, Outcome, Session, quote_name};
+use crate::consent::{Risk, Subject};
 use crate::engine::apply::context::current_pass::CurrentPass;
 use crate::engine::apply::context::migration_session::TEXT_NOT_JOURNALED;
 use crate::engine::apply::context::{Context, failed, failed_by};
@@ -26,8 +27,8 @@ use crate::engine::runtime::process_list::{EXECUTING, RunningStatement};
 use crate::engine::runtime::signals::Stop;
 use crate::engine::runtime::wait::Wait;
 use crate::event::Event;
+use crate::plan::AfterDrainTimeout;
 use crate::plan::facts::TableName;
-use crate::plan::{AfterDrainTimeout, NOT_IN_BINLOG};
 use crate::plan::{Plan, Route};
 use crate::run::{Answer, Begun, Direction};
 use crate::server_error;
@@ -465,7 +466,7 @@ async fn open_rsu_session(
         )));
     }
     let Some(gtids) = cx.gtids else { return Ok(session) };
-    if cx.plan.accepts(NOT_IN_BINLOG) && !binlog::can_log_in_rsu(&mut session).await? {
+    if cx.consent().allows(Risk::NotInBinlog, &Subject::CLUSTER) && !binlog::can_log_in_rsu(&mut session).await? {
         let node = session.node();
         cx.hint(format!(
             "The change is not in the binary log of {node}. Take a new backup, and run it on replicas by hand."

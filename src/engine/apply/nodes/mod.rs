@@ -66,8 +66,7 @@ pub(crate) struct Nodes {
     /// Only a run with triggers has one.
     streaming_watch: Option<StreamingWatch>,
     streaming_gate: Option<StreamingGate>,
-    /// The codes of the risks that the user has accepted.
-    pub(crate) accepted: Vec<String>,
+
     /// How long DDL on one node is tried while its table is in use.
     pub(crate) patience: Duration,
     pub(crate) balancers: Vec<BalancerSettings>,
@@ -121,7 +120,7 @@ impl Nodes {
             uncounted: Default::default(),
             streaming_watch: None,
             streaming_gate: None,
-            accepted: Vec::new(),
+
             patience,
             balancers: settings.balancers.clone(),
             may_await_drop: false,
@@ -197,11 +196,6 @@ impl Nodes {
     pub(crate) fn load_watches(&mut self, entry: &Value) {
         self.streaming_watch = Deserialize::deserialize(&entry["streaming"]).ok();
         self.threads_at_start = Deserialize::deserialize(&entry["sql_threads"]).ok();
-    }
-
-    /// Whether the risk with this `--accept` code refuses the present work.
-    pub(crate) fn must_ask(&self, code: &str) -> bool {
-        self.mode.needs_consent && !self.accepted.iter().any(|accepted| accepted == code)
     }
 
     pub(crate) fn non_writers(&self) -> Vec<usize> {

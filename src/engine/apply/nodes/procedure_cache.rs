@@ -12,14 +12,12 @@ use tokio::time::Instant;
 
 use super::Nodes;
 use crate::cluster::{ClusterError, Session, quote_name};
+use crate::consent::Risk;
 use crate::engine::runtime::signals::Stop;
 use crate::engine::runtime::wait::Wait;
 use crate::engine::scratch::session::unreplicated;
 use crate::quirk::Quirk;
 use crate::server_error;
-
-/// The `--accept` code for DDL although a node's cache cannot be turned off.
-pub(crate) const PROCEDURE_CRASH: &str = "procedure-crash";
 
 /// For how long a look at the caches is relied on. A node that restarts has its cache again.
 const READING_VALID_FOR: Duration = Duration::from_secs(1);
@@ -86,7 +84,7 @@ impl Nodes {
         for (node, reading) in self.readings().await.into_iter().enumerate() {
             let before = match reading {
                 Ok(before) => before,
-                Err(error) if self.must_ask(PROCEDURE_CRASH) && !self.mode.must_go_on => return Err(error),
+                Err(error) if self.mode.must_ask(Risk::ProcedureCrash) && !self.mode.must_go_on => return Err(error),
                 Err(error) => {
                     tracing::warn!("The procedure cache of {} may be on during this DDL. {error}", self.name(node));
                     continue;
@@ -116,7 +114,7 @@ impl Nodes {
             tracing::info!("stored_program_cache is 0 until the DDL has ended.");
             Wait::new("running calls to end", RUNNING_CALL_GRACE, Stop::NEVER).sit_out().await;
         }
-        let is_refused = at_risk.is_some() && self.must_ask(PROCEDURE_CRASH);
+        let is_refused = at_risk.is_some() && self.mode.must_ask(Risk::ProcedureCrash);
         self.procedure_cache.last_look = (!is_refused).then(Instant::now);
         Ok(at_risk)
     }

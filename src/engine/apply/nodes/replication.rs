@@ -15,9 +15,10 @@ use super::Nodes;
 use crate::cluster::replication_links::{Link, links};
 use crate::cluster::sql_threads::{self, SqlThread};
 use crate::cluster::{ClusterError, Session};
+use crate::consent::{Question, Risk, Subject};
 use crate::engine::runtime::signals::Stop;
 use crate::engine::runtime::wait::Wait;
-use crate::plan::check::{REPLICATION_STOPS, STOP_THREADS_YOURSELF};
+use crate::plan::check::STOP_THREADS_YOURSELF;
 
 /// The time that a thread gets to fail on the first rows that meet the new schema.
 const TRIAL_TIME: Duration = Duration::from_millis(300);
@@ -75,14 +76,15 @@ impl Nodes {
             let Err(error) = async { self.stop_threads(node, threads?).await }.await else { continue };
             let is_lasting = error.is_denied() || matches!(error, ClusterError::Unsupported(_));
             let name = self.name(node);
-            if !self.must_ask(REPLICATION_STOPS) || self.mode.must_go_on && !is_lasting {
+            if !self.mode.must_ask(Risk::ReplicationStops) || self.mode.must_go_on && !is_lasting {
                 tracing::info!("Replication into {name} may go on during this DDL. {error}");
             } else if is_lasting {
                 let advice = if error.is_denied() { STOP_THREADS_YOURSELF } else { "" };
-                return Err(ClusterError::WouldHang(format!(
+                let cause = format!(
                     "Node {name} replicates from another server, and DDL can make it lose a transaction. Its SQL thread \
-                     could not be stopped. {error} {advice}"
-                ).trim_end().to_owned()));
+                     could not be stopped. {error}"
+                );
+                return Err(Question::new(Risk::ReplicationStops, &Subject::CLUSTER, cause).safer(advice).into());
             } else {
                 return Err(error);
             }

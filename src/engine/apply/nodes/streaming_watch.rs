@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::Nodes;
 use super::streaming_gate::StreamingGate;
 use crate::cluster::facts::streaming::{is_default, log_mark};
-use crate::ordering::CLUSTER_HANG;
+use crate::consent::{Question, Risk, Subject, advice};
 
 #[derive(Default, Serialize, Deserialize)]
 pub(super) struct StreamingWatch {
@@ -29,7 +29,7 @@ impl Nodes {
             self.disregard_own_streaming().await;
         }
         // Where all clients stream, a new run has asked. One that is taken over must not close them all.
-        if !self.speller.accepts_hang && !is_default(&self.connector).await {
+        if !self.mode.waived.contains(&Risk::ClusterHang) && !is_default(&self.connector).await {
             self.streaming_gate = Some(StreamingGate::shut(&self.connector, &self.all).await);
         }
     }
@@ -41,7 +41,8 @@ impl Nodes {
             format!(
                 "{closed} connection(s) with streaming replication (`wsrep_trx_fragment_size`) wrote under the run's triggers, \
                  and were closed to keep the nodes equal. Their open transactions were rolled back. To let such clients \
-                 write during a run, add --accept {CLUSTER_HANG}."
+                 write during a run, add `{}`.",
+                advice::option([&Question::new(Risk::ClusterHang, &Subject::CLUSTER, "")])
             )
         })
     }

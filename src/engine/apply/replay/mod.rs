@@ -95,7 +95,13 @@ impl<'a> Replayer<'a> {
             (None, None) => return Err(text_not_journaled_error()),
         };
         let fingerprints = watch.earlier_fill().map(|fill| (fill.id.as_str(), cx.request.fingerprints.clone()));
-        let mut judge = Judge::new(&source_table, replay, &cells.names(), plan, &cx.watcher.answers);
+        let mut judge = Judge::new(
+            &source_table,
+            replay,
+            &cells.names(),
+            plan,
+            verdict::Answers::on(watch, plan, &cx.answers_to_stop),
+        );
         judge.unwatched = fingerprints.as_ref().map(|(fill, known)| match known.knows(fill) {
             true => Unwatched::WithFingerprints,
             false => Unwatched::Blindly,

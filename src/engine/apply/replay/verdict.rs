@@ -9,10 +9,12 @@
 //! | no record says so, and no client can have | the user's answer to this stop | the user's answer to this stop |
 
 use super::records::Row;
+use crate::consent::{Consent, Risk};
 use crate::ddl::model::{Column, ForeignKey, Table, same_name};
 use crate::dml::{Verb, updated_columns};
 use crate::engine::apply::backfill::cells::{Values, named_columns};
-use crate::plan::{KEEP_CLIENT_VALUES, Plan, RECOMPUTE_VALUES, Replay, WatchRecord};
+use crate::plan::Watch;
+use crate::plan::{Plan, Replay, WatchRecord};
 use crate::report::one_line;
 
 /// What a replay does to a row.
@@ -114,8 +116,8 @@ pub(super) struct Judge {
 }
 
 impl Judge {
-    /// `filled` are the names of the columns that the backfill decides, and `answers` the codes that `resume` has accepted.
-    pub(super) fn new(source: &Table, replay: &Replay, filled: &[&str], plan: &Plan, answers: &[String]) -> Self {
+    /// `filled` are the names of the columns that the backfill decides, and `answers` what the plan and `resume` say of rows that differ.
+    pub(super) fn new(source: &Table, replay: &Replay, filled: &[&str], plan: &Plan, answers: Answers) -> Self {
         let named = replay.updates.first().map(|first| named_columns(source, replay, &first.parts, plan.dialect()));
         let is_filled =
             |column: &&Column| replay.copies.is_none() && filled.iter().any(|it| same_name(it, &column.name));
@@ -132,8 +134,8 @@ impl Judge {
                 && replay.updates.iter().any(|it| !assigned(&it.sql).contains(&column.name.to_lowercase()))
         };
         Self {
-            answer: answer_in(answers).or_else(|| answer_in(&plan.accepted)),
-            answer_to_stop: answer_in(answers),
+            answer: answers.to_stop.or(answers.of_plan),
+            answer_to_stop: answers.to_stop,
             cascades_into_source: cascades_into(&read),
             cascades_into_rows: source.foreign_keys.iter().any(ForeignKey::cascades),
             cascades_into_new_columns: cascades_into(&filled) || replay.copies.is_none() && cascades_into(&key),
@@ -196,12 +198,20 @@ impl Judge {
     }
 }
 
-/// Both codes together answer nothing.
-fn answer_in(accepted: &[String]) -> Option<Verdict> {
-    match [KEEP_CLIENT_VALUES, RECOMPUTE_VALUES].map(|code| accepted.iter().any(|it| it == code)) {
-        [true, false] => Some(Verdict::Keep),
-        [false, true] => Some(Verdict::Replay),
-        _ => None,
+/// What the user has chosen for rows whose stored values differ from the computed ones.
+#[derive(Clone, Copy)]
+pub(super) struct Answers {
+    of_plan: Option<Verdict>,
+    to_stop: Option<Verdict>,
+}
+
+impl Answers {
+    pub(super) fn on(watch: &Watch, plan: &Plan, answers_to_stop: &Consent) -> Self {
+        let verdict = |consent: &Consent| {
+            let choice = consent.choice([Risk::KeepClientValues, Risk::RecomputeValues], &watch.subject())?;
+            Some(if choice == Risk::KeepClientValues { Verdict::Keep } else { Verdict::Replay })
+        };
+        Self { of_plan: verdict(&plan.accepted), to_stop: verdict(answers_to_stop) }
     }
 }
 

@@ -4,11 +4,12 @@ use super::lost_members::{self, LostMembers};
 use super::stored_run::StoredRun;
 use crate::cluster::Connector;
 use crate::config::Settings;
+use crate::consent::Question;
 use crate::engine::runtime::control::Control;
 use crate::engine::runtime::journal_writer::{FoundRun, JournalWriter};
 use crate::engine::runtime::open_run::refuse_open;
 use crate::failure::Failure;
-use crate::plan::{DATA_LOSS, Plan, PlannedStatement};
+use crate::plan::{Plan, PlannedStatement};
 use crate::run::{RunKind, RunPlan, State};
 use crate::sql::without_secrets;
 
@@ -27,8 +28,8 @@ pub struct Remaining {
     pub statements: Vec<String>,
     /// The data that these statements destroy, one sentence each.
     pub destroys: Vec<String>,
-    /// Whether the data loss was accepted when the run began.
-    pub accepted: bool,
+    /// The questions on that loss which had no answer when the run began.
+    pub questions: Vec<Question>,
 }
 
 /// Looks what `resume` or `abort` would do. Changes nothing. `None` when no run is open.
@@ -114,7 +115,7 @@ fn line(statement: &PlannedStatement, nodes: &str, sql: &str) -> String {
 }
 
 fn forward(plan: &Plan, state: &State) -> Remaining {
-    let mut left = Remaining { accepted: plan.accepted.iter().any(|code| code == DATA_LOSS), ..Remaining::default() };
+    let mut left = Remaining::default();
     for pass in state.pass..plan.passes.len() {
         for (statement, holds) in statements_with_applied_nodes(plan, state, pass) {
             if holds.len() == plan.nodes.len() {
@@ -124,6 +125,7 @@ fn forward(plan: &Plan, state: &State) -> Remaining {
                 plan.nodes.iter().map(String::as_str).filter(|name| !holds.contains(name)).collect();
             left.statements.push(line(statement, &format!("on {}", without.join(", ")), &statement.execute));
             left.destroys.extend(statement.destroys.iter().map(ToString::to_string));
+            left.questions.extend(statement.question_on_loss().filter(|question| !plan.accepted.answers(question)));
         }
     }
     left

@@ -4,6 +4,7 @@ use serde_json::Value;
 
 use super::withheld;
 use crate::config::Settings;
+use crate::consent::Consent;
 use crate::ddl::ast::Kind;
 use crate::engine::apply::context::{Context, failed};
 use crate::engine::apply::earlier::retired_copy::Leftovers;
@@ -80,8 +81,9 @@ async fn plan_alone(cx: &Context<'_>, statement: &PlannedStatement, settings: &S
     // The run keeps its limits, but the user may have allowed a method since. Later statements know of no kept old table.
     let policy = Policy { forbid: settings.policy.forbid.clone(), keep_old: None, ..alone.policy.clone() };
     let settings = Settings { policy, ..settings.clone() };
-    let Planned { plan, findings, .. } =
-        planner::recheck(&cx.nodes.connector, &settings, &alone, &[]).await.map_err(|failure| failure.to_string())?;
+    let Planned { plan, findings, .. } = planner::recheck(&cx.nodes.connector, &settings, &alone, &Consent::NONE)
+        .await
+        .map_err(|failure| failure.to_string())?;
     if let Some(refused) = plan.refused().next() {
         let deciding = refused.reasons.iter().filter(|reason| refused.decided_by.contains(&reason.code));
         return Err(Vec::from_iter(deciding.map(|reason| reason.text.as_str())).join(" "));

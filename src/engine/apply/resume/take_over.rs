@@ -11,6 +11,7 @@ use crate::balancer::{Fleet, FleetSaved, Role};
 use crate::cluster::Connector;
 use crate::cluster::journal::{Journal, RunRow};
 use crate::config::Settings;
+use crate::consent::Consent;
 use crate::engine::apply::context::{Context, failed};
 use crate::engine::apply::lifecycle::balancers::check_if_draining;
 use crate::engine::apply::lifecycle::executor::Executor;
@@ -42,15 +43,15 @@ use crate::run::{Answer, Ending, Fault, Goal, Outcome, RunKind, RunPlan, RunSumm
 use crate::stored;
 
 /// How a stopped run is to end.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Takeover<'a> {
     pub(crate) gone: Option<&'a LostMembers>,
     /// The id of the run that the user confirmed, if they were asked.
     pub(crate) agreed: Option<&'a str>,
     /// Ignore the run's maintenance window. Its `--hold-before` stops still apply.
     pub(crate) ignore_window: bool,
-    /// The `--accept` codes that answer the question at which the run has stopped.
-    pub(crate) answers: &'a [String],
+    /// The answers to the question at which the run has stopped.
+    pub(crate) answers: Consent,
 }
 
 impl<'a> Takeover<'a> {
@@ -92,7 +93,7 @@ pub(crate) async fn take_over(
     }
     if way == Way::Forward
         && let Some(failure) =
-            Box::pin(applied_files::refusal_to_resume(&found.run, answers, connector, settings)).await
+            Box::pin(applied_files::refusal_to_resume(&found.run, &answers, connector, settings)).await
     {
         return Err(writer.leave_open(&found.run, failure).await);
     }
@@ -148,7 +149,7 @@ pub(crate) async fn take_over(
     run.reporter.recorder.restore_durations(before.map(|before| before.took).unwrap_or_default());
     let mut executor = Executor::new(Context { gtids, pacer, ..Context::new(run, plan, nodes) });
     executor.cx.timings.measured = RunSummary::read(&found.run.summary).measured;
-    executor.cx.watcher.answers = answers.to_vec();
+    executor.cx.answers_to_stop = answers;
     executor.turns.out = rotation;
     earlier::notes(&found, plan.rolls()).into_iter().for_each(|note| executor.cx.hint(note));
     for path in lost_files {
@@ -186,7 +187,7 @@ async fn bring_up_to_date(
     if stored::format_of(&found.run.plan) == u64::from(FORMAT) && cx.pass.retired_statement().is_none() {
         return Ok(None);
     }
-    cx.nodes.mode = Mode::before_first_action(state);
+    cx.set_mode(Mode::before_first_action(state));
     replan::end_copy(cx, state).await?;
     let (mut kept, mut replanned) = (found.run.plan.clone(), None);
     if state.goal == Goal::Forward {
@@ -301,7 +302,7 @@ async fn pick_up(
         check_if_draining(
             &left.plan,
             &fleet,
-            "The run began with balancers: use the configuration of the host on which it did (--config).",
+            Some("The run began with balancers: use the configuration of the host on which it did (--config)."),
         )
         .await?;
     }

@@ -1,6 +1,7 @@
 //! What the rules of the present action mean for the safeguards.
 
 use super::send_error::SendError;
+use crate::consent::Risk;
 use crate::engine::runtime::signals::Stop;
 use crate::run::{Action, Goal, OnSignal, Rules, State};
 
@@ -9,15 +10,31 @@ pub(crate) struct Mode {
     pub(crate) must_go_on: bool,
     pub(crate) node_out_of_service: Option<usize>,
     /// A risk that the user has not accepted refuses the work. A clean-up takes the risk, because it must end.
-    pub(crate) needs_consent: bool,
+    needs_consent: bool,
+    /// Those of [`Self::WAIVABLE`] that the user has accepted.
+    pub(crate) waived: Vec<Risk>,
     /// How a signal reaches the sender and the waits.
     pub(crate) stop: Stop,
 }
 
 impl Mode {
     /// For the end of a run, and for DDL outside of one.
-    pub(crate) const CLEAN_UP: Self =
-        Self { must_go_on: false, node_out_of_service: None, needs_consent: false, stop: Stop::NEVER };
+    pub(crate) const CLEAN_UP: Self = Self {
+        must_go_on: false,
+        node_out_of_service: None,
+        needs_consent: false,
+        waived: Vec::new(),
+        stop: Stop::NEVER,
+    };
+
+    /// The risks to the whole cluster against which the safeguards refuse work: a cached procedure, a running SQL thread, and a client
+    /// that streams.
+    pub(crate) const WAIVABLE: [Risk; 3] = [Risk::ProcedureCrash, Risk::ReplicationStops, Risk::ClusterHang];
+
+    /// Whether this risk refuses the present work.
+    pub(crate) fn must_ask(&self, risk: Risk) -> bool {
+        self.needs_consent && !self.waived.contains(&risk)
+    }
 
     /// For the repairs that come before a run's first action. They must end, as a clean-up must.
     pub(crate) fn before_first_action(state: &State) -> Self {
@@ -30,6 +47,7 @@ impl Mode {
             must_go_on: node_out_of_service.is_some(),
             node_out_of_service,
             needs_consent: state.goal == Goal::Forward && !rules.is_clean_up,
+            waived: Vec::new(),
             stop: match rules.on_signal {
                 OnSignal::Withheld => stop.clone(),
                 OnSignal::Dropped => Stop::BY_DROP,

@@ -1,6 +1,7 @@
 //! How sending a DDL statement can fail.
 
 use crate::cluster::ClusterError;
+use crate::consent::Question;
 use crate::engine::shadow_table::sequence::Halt;
 use crate::run::{Answer, Fault};
 
@@ -23,6 +24,12 @@ impl From<ClusterError> for SendError {
     }
 }
 
+impl From<Question> for SendError {
+    fn from(question: Question) -> Self {
+        Self::Refused(Fault::asking(question))
+    }
+}
+
 impl From<SendError> for Halt {
     fn from(error: SendError) -> Self {
         match error {
@@ -36,6 +43,7 @@ impl From<SendError> for ClusterError {
     fn from(error: SendError) -> Self {
         match error {
             SendError::Cancelled => Self::Unsupported("The statement was cancelled before it was sent.".to_owned()),
+            SendError::Refused(Fault { question: Some(question), .. }) => Self::Unanswered(question),
             SendError::Refused(fault) if fault.is_passing => Self::NotNow(fault.text),
             SendError::Refused(fault) => Self::Unsupported(fault.text),
             SendError::NotSent(error) | SendError::Failed(error) => error,

@@ -151,15 +151,14 @@ pub(crate) struct Speller {
     graph: Option<(TableGraph, Instant)>,
     /// The journal's database, in which the account may make a temporary table.
     home: String,
-    /// The user has accepted `cluster-hang`.
-    pub(crate) accepts_hang: bool,
+
     /// The statements go back to back, and to read the graph between them would take longer than they do.
     pub(crate) keeps_graph: bool,
 }
 
 impl Speller {
     pub(crate) fn new(home: &str) -> Self {
-        Self { graph: None, home: home.to_owned(), accepts_hang: false, keeps_graph: false }
+        Self { graph: None, home: home.to_owned(), keeps_graph: false }
     }
 
     pub(crate) fn home(&self) -> &str {
@@ -257,7 +256,7 @@ impl Speller {
 
     /// Gives up the safe spelling, for the reason `why`.
     pub(crate) fn fall_back_to_written(&self, ordered: Ordered, why: &str) -> Ordered {
-        let tables = if self.accepts_hang { Vec::new() } else { ordered.unordered.iter().cloned().collect() };
+        let tables = ordered.unordered.iter().cloned().collect();
         Ordered { spelling: None, exposed: Exposed { tables, why: why.to_owned() }, ..ordered }
     }
 

@@ -19,7 +19,6 @@ use crate::engine::runtime::node_state::ddl_condition_or;
 use crate::engine::runtime::signals::Stop;
 use crate::engine::runtime::wait::Wait;
 use crate::join::join_all;
-use crate::ordering::CLUSTER_HANG;
 use crate::sql::TableName;
 
 /// For how long the locks are tried. It is shorter than the idle limit of the session that is about to send the statement.
@@ -49,7 +48,7 @@ impl Exposed {
             if self.why.is_empty() { String::new() } else { format!(" Its safe form cannot be used. {}", self.why) };
         ClusterError::WouldHang(format!(
             "The statement was not sent. By a server bug it can hang the whole cluster if a client writes to {tables} \
-             meanwhile, and these writes could not be held. {cause}{why} If nobody writes to them, add --accept {CLUSTER_HANG}."
+             meanwhile, and these writes could not be held. {cause}{why} It is safe only if nobody writes to them."
         ))
     }
 }

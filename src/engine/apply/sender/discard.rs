@@ -55,11 +55,7 @@ pub(crate) async fn avoid_swap_for_replicas(
     match filtering {
         Filtering::Seen(why) => Ok(speller.fall_back_to_written(ordered, &why)),
         // Most replicas have no filter, and tables that are being written may never be free for a hold. The plan has warned.
-        Filtering::Possible
-            if !speller.accepts_hang && find_table_being_written(observer, ordered.unordered()).await?.is_some() =>
-        {
-            Ok(ordered)
-        }
+        Filtering::Possible if find_table_being_written(observer, ordered.unordered()).await?.is_some() => Ok(ordered),
         Filtering::Possible => Ok(speller.fall_back_to_written(ordered, "")),
     }
 }

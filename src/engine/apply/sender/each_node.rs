@@ -15,6 +15,7 @@ use super::table_lock::{CACHED_INSTANCE_BOUNDS, NodeWork, TableLock};
 use super::toi_statement::ToiStatement;
 use super::{Sender, binlog, eviction, streaming};
 use crate::cluster::ClusterError;
+use crate::consent::advice;
 use crate::ddl::ast::Kind;
 use crate::ddl::parse;
 use crate::engine::apply::nodes::Nodes;
@@ -206,7 +207,8 @@ impl Sender<'_, '_> {
                 return Ok(Some(why.to_owned()));
             }
         }
-        Ok((!self.outwait_streaming().await?).then(streaming::warning))
+        let question = streaming::question("");
+        Ok((!self.outwait_streaming().await?).then(|| format!("{} {}", question.cause, advice::ways_on(&question))))
     }
 
     async fn run_with_bounded_wait(

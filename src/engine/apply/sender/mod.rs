@@ -112,9 +112,9 @@ pub(crate) mod toi_statement;
 
 use super::context::{Context, failed_by};
 use super::nodes::Nodes;
-use super::nodes::procedure_cache::PROCEDURE_CRASH;
 use super::safeguard::send_error::SendError;
 use crate::cluster::ClusterError;
+use crate::consent::{Question, Risk, Subject};
 use crate::event::Event;
 use crate::failure::sentence;
 use crate::run::{Answer, Fault, FaultKind};
@@ -135,7 +135,7 @@ impl SendError {
         match self {
             Self::Cancelled => Answer::Cancelled,
             Self::Refused(fault) => Answer::Failed(fault),
-            Self::NotSent(ClusterError::WouldHang(text)) => Answer::Failed(Fault::new(FaultKind::Refused, text)),
+            Self::NotSent(ClusterError::Unanswered(question)) => Answer::Failed(Fault::asking(*question)),
             Self::NotSent(error) => Answer::Failed(error.into()),
             Self::Failed(error) if error.outcome_unknown() => Answer::Unsure(error.to_string()),
             Self::Failed(error) => Answer::Failed(failed_by(&error, format!("Statement {statement} failed: {error}"))),
@@ -212,18 +212,25 @@ impl<'a> Sender<'_, 'a> {
         self.run_context().is_some_and(|cx| cx.watcher.fence.is_up())
     }
 
+    /// Asks about the plan's statement of this number, or else about the first of the pass.
+    fn require_for_statement(&mut self, number: usize, risk: Risk, cause: String) -> Result<(), SendError> {
+        let Some(cx) = self.run_context() else {
+            return Err(SendError::Refused(Fault::new(FaultKind::Refused, cause)));
+        };
+        let statement = cx.plan.statement(number).or_else(|| cx.pass.statement(0));
+        let subject = statement.map_or(Subject::CLUSTER, |statement| statement.source.subject());
+        Ok(cx.consent().require(Question::new(risk, &subject, cause))?)
+    }
+
     /// Keeps the clients' stored procedures from crashing a node after the next DDL.
     pub(crate) async fn protect_procedures(&mut self) -> Result<(), SendError> {
         let Some(at_risk) = Box::pin(self.nodes().turn_procedure_cache_off()).await? else { return Ok(()) };
-        if !self.nodes().must_ask(PROCEDURE_CRASH) {
+        if !self.nodes().mode.must_ask(Risk::ProcedureCrash) {
             tracing::info!("{}", at_risk.warning());
             return Ok(());
         }
-        let text = format!(
-            "{} Set it to 0 on all nodes until the run has ended, or take the risk with --accept {PROCEDURE_CRASH}.",
-            sentence(at_risk.warning())
-        );
-        Err(SendError::Refused(Fault::new(FaultKind::Refused, text)))
+        let question = Question::new(Risk::ProcedureCrash, &Subject::CLUSTER, sentence(at_risk.warning()));
+        Err(question.safer("Set it to 0 on all nodes until the run has ended.").into())
     }
 
     /// Ends what the statements in TOI have shared, unless their series goes on.

@@ -3,8 +3,9 @@
 use super::Sender;
 use super::quiet::Moment;
 use crate::cluster::facts::is_empty_everywhere;
+use crate::consent::Risk;
 use crate::engine::apply::safeguard::send_error::SendError;
-use crate::plan::{DATA_LOSS, Destroyed, Plan};
+use crate::plan::{Destroyed, Plan};
 use crate::run::{Fault, FaultKind};
 use crate::sql::TableName;
 
@@ -36,7 +37,11 @@ impl Sender<'_, '_> {
 
 /// The tables of which a tool's statement destroys something without consent.
 fn tables_taken_for_empty(plan: &Plan, number: usize) -> Vec<TableName> {
-    let is_unasked = plan.sent.is_some() && !plan.rolls_back && !plan.accepts(DATA_LOSS);
-    let destroyed = plan.statement(number).filter(|_| is_unasked).into_iter().flat_map(|it| &it.destroys);
-    destroyed.filter_map(Destroyed::table_with_the_rows).collect()
+    let Some(statement) = plan.statement(number).filter(|_| plan.sent.is_some() && !plan.rolls_back) else {
+        return Vec::new();
+    };
+    if plan.accepted.allows(Risk::DataLoss, &statement.source.subject()) {
+        return Vec::new();
+    }
+    statement.destroys.iter().filter_map(Destroyed::table_with_the_rows).collect()
 }

@@ -11,12 +11,12 @@ use tokio::time::Instant;
 use super::Sender;
 use crate::cluster::ClusterError;
 use crate::cluster::facts::streaming::{RECENT_STREAMING_WINDOW, Sign, read_log, sign_of_streaming};
+use crate::consent::{Question, Risk, Subject};
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::safeguard::send_error::SendError;
 use crate::engine::runtime::signals::Stop;
 use crate::engine::runtime::wait::{GaveUp, Wait};
 use crate::event::Event;
-use crate::ordering::CLUSTER_HANG;
 
 /// For how long the log is watched while a barrier hides who has written it.
 const LOG_WATCH_TIME: Duration = Duration::from_millis(50);
@@ -27,7 +27,7 @@ impl Nodes {
     /// Whether a statement that aborts clients now might abort a streaming one, and the user has not accepted that.
     pub(super) async fn must_spare_clients(&mut self) -> Result<bool, ClusterError> {
         // The look before the last statement still holds, and another would let transactions gather again.
-        if self.speller.accepts_hang || self.sender.is_back_to_back() {
+        if self.mode.waived.contains(&Risk::ClusterHang) || self.sender.is_back_to_back() {
             return Ok(false);
         }
         let mut watch = Wait::new("the streaming log to show a change", LOG_WATCH_TIME, Stop::NEVER);
@@ -75,16 +75,17 @@ impl Sender<'_, '_> {
         };
         if let Err(GaveUp::TimedOut { .. }) = wait.pause(POLL_INTERVAL).await {
             let text = format!("The statement was not sent: no quiet moment came in {} s.", patience.as_secs());
-            return Err(ClusterError::WouldHang(format!("{text} {}", warning())).into());
+            return Err(question(&text).into());
         }
         self.nodes().mode.check_stop()
     }
 }
 
-/// Why no client is aborted, and what to do.
-pub(super) fn warning() -> String {
-    format!(
-        "Clients use streaming replication (`wsrep_trx_fragment_size`). By a server bug, DDL that aborts one of them can \
-         hang the whole cluster. Pause these clients, or take the risk in a new run: --accept {CLUSTER_HANG}."
-    )
+/// Why no client is aborted. `what` is a sentence on what has come of that.
+pub(super) fn question(what: &str) -> Question {
+    let cause = format!(
+        "{what} Clients use streaming replication (`wsrep_trx_fragment_size`). By a server bug, DDL that aborts one of them can \
+         hang the whole cluster."
+    );
+    Question::new(Risk::ClusterHang, &Subject::CLUSTER, cause.trim_start()).safer("Pause these clients.")
 }

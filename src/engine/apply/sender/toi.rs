@@ -11,13 +11,14 @@ use super::toi_session::{ToiSession, Via};
 use super::toi_statement::ToiStatement;
 use super::{Sender, discard};
 use crate::cluster::ClusterError;
+use crate::consent::{Question, Risk, Subject, advice};
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::safeguard::send_error::SendError;
 use crate::engine::apply::safeguard::speller::{NotDone, Ordered, Request};
 use crate::engine::apply::safeguard::write_hold::WriteHold;
 use crate::event::Event;
 use crate::ordering::{DdlFootprint, Form};
-use crate::plan::{BATCH_CHECK_INTERVAL, WRITE_STALL};
+use crate::plan::BATCH_CHECK_INTERVAL;
 use crate::run::{Fault, FaultKind};
 use crate::sql::{SessionSetup, TableName, without_secrets};
 
@@ -29,7 +30,14 @@ impl Sender<'_, '_> {
         statement: &'f ToiStatement<'f>,
     ) -> LocalBoxFuture<'f, Result<(), SendError>> {
         Box::pin(async move {
-            let sent = self.deliver(statement).await;
+            let mut sent = self.deliver(statement, true).await;
+            // An answer waives only a hold that has failed.
+            if let Err(SendError::NotSent(ClusterError::WouldHang(why))) = sent {
+                sent = match self.require_for_statement(statement.number, Risk::ClusterHang, why) {
+                    Ok(()) => Box::pin(self.deliver(statement, false)).await,
+                    Err(unanswered) => Err(unanswered),
+                };
+            }
             self.finish().await;
             // A statement from a certain node may itself be a part of this clean-up.
             if !matches!(statement.via, Via::Node(..)) {
@@ -40,7 +48,8 @@ impl Sender<'_, '_> {
         })
     }
 
-    async fn deliver(&mut self, statement: &ToiStatement<'_>) -> Result<(), SendError> {
+    /// `holds_writes`: a statement without a safe spelling is sent only while the writes to its connected tables are held.
+    async fn deliver(&mut self, statement: &ToiStatement<'_>, holds_writes: bool) -> Result<(), SendError> {
         let request = statement.request;
         self.nodes().end_step().await?;
         let mut ordered = self.spell(statement).await?;
@@ -50,12 +59,15 @@ impl Sender<'_, '_> {
         loop {
             let via = match ways.next() {
                 Some(via) => via,
-                None if statement.must_rename => return Err(write_stall_refusal(statement.number, &why_not)),
+                None if statement.must_rename => return Err(write_stall_refusal(statement, &why_not)),
                 None => {
                     ordered = self.nodes().speller.fall_back_to_written(ordered, &why_not);
                     statement.via.clone()
                 }
             };
+            if !holds_writes {
+                ordered.exposed.tables.clear();
+            }
             if let Via::Client(client) = &via
                 && let Some(why) = client.get_ready(&ordered).await?
             {
@@ -128,7 +140,7 @@ impl Sender<'_, '_> {
         if statement.must_rename {
             let ordered = discard::rename_away(nodes, request).await?;
             return ordered
-                .ok_or_else(|| write_stall_refusal(statement.number, "The table or the account does not allow it."));
+                .ok_or_else(|| write_stall_refusal(statement, "The table or the account does not allow it."));
         }
         if let Some(ordered) = discard::rename_away_if_large(nodes, request).await? {
             return Ok(ordered);
@@ -262,10 +274,13 @@ impl Nodes {
     }
 }
 
-fn write_stall_refusal(statement: usize, why: &str) -> SendError {
+fn write_stall_refusal(statement: &ToiStatement<'_>, why: &str) -> SendError {
+    let subject = statement.request.source.map_or(Subject::CLUSTER, |source| source.subject());
     let text = format!(
-        "Statement {statement} was not sent: its table cannot be renamed away and dropped node by node. {why} To let \
-         all writes wait for it, apply it with `--method toi --accept {WRITE_STALL}`."
+        "Statement {} was not sent: its table cannot be renamed away and dropped node by node. {why} To let all writes wait \
+         for it, apply it with `--method toi {}`.",
+        statement.number,
+        advice::option([&Question::new(Risk::WriteStall, &subject, "")])
     );
     SendError::Refused(Fault::new(FaultKind::Refused, text))
 }

@@ -17,11 +17,12 @@ use super::turn::{self, Turns};
 use crate::cluster::facts::innodb_ids::TableIds;
 use crate::cluster::journal::Journal;
 use crate::cluster::{ClusterError, Session, agreement, quote_text};
+use crate::consent::{Risk, Subject};
 use crate::engine::apply::context::{Context, answer_for_error};
 use crate::engine::apply::safeguard::send_error::SendError;
 use crate::engine::apply::sender::Sender;
 use crate::ordering::NodeDdl;
-use crate::plan::{Method, NOT_IN_BINLOG};
+use crate::plan::Method;
 use crate::run::{Answer, Fault, FaultKind, Goal, State};
 use crate::sql::{SessionSetup, TableName, without_secrets};
 use crate::text::shell_word;
@@ -177,7 +178,7 @@ async fn follow_first_node(cx: &Context<'_>, object: &Object, nodes: Range<usize
         let statements = repair_statements(object, definition(node), definition(0));
         // The node's replicas have made the table as the node has, so they need its repair too.
         let logged = |(place, sql): (usize, &String)| NodeDdl {
-            logged_as: (!cx.plan.accepts(NOT_IN_BINLOG)).then_some(place),
+            logged_as: (!cx.consent().allows(Risk::NotInBinlog, &Subject::CLUSTER)).then_some(place),
             ..NodeDdl::new(node, &setup, sql)
         };
         list.extend(statements.iter().enumerate().map(logged));

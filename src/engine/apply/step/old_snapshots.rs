@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use crate::cluster::ClusterError;
 use crate::cluster::facts::Snapshots;
+use crate::consent::{Question, SiteQuestion};
 use crate::engine::apply::context::Context;
 use crate::engine::apply::context::copy_state::CopyState;
 use crate::engine::apply::context::current_pass::CurrentPass;
@@ -12,7 +13,6 @@ use crate::engine::apply::nodes::Nodes;
 use crate::engine::runtime::replicas::{Replica, find_audience, log_positions};
 use crate::engine::runtime::signals::Stop;
 use crate::engine::runtime::wait::Wait;
-use crate::plan::check::site_answers::SiteQuestion;
 use crate::run::{Fault, FaultKind};
 
 /// A shorter wait is that for the application's ordinary transactions.
@@ -46,19 +46,15 @@ pub(crate) async fn before_swap(cx: &mut Context<'_>) -> Result<(), Fault> {
         Some(noted) => noted,
         None => on_nodes(&cx.nodes).await.map_err(unseen)?,
     };
-    let (audience, question) =
-        (find_audience(&cx.nodes.connector, cx.pacer.named_replicas()).await, SiteQuestion::Replicas);
+    let audience = find_audience(&cx.nodes.connector, cx.pacer.named_replicas()).await;
     // The plan has asked only about the replicas that were so at its time.
-    if !question.is_answered(cx.plan)
-        && !cx.accepts(question.code())
-        && let Some(why) = audience.describe_unawaited()
+    if let Some(why) = audience.describe_unawaited()
+        && let cause = format!("{why} After the swap, a dump that began there during the copy would lack rows.")
+        && let Err(question) = cx.consent().require(Question::about_site(&SiteQuestion::REPLICAS, cause))
     {
         cx.copy.old_snapshots = Some(snapshots);
         audience.close().await;
-        return Err(refused(format!(
-            "{why} After the swap, a dump that began there during the copy would lack rows. If there is none, add --accept {}.",
-            question.code()
-        )));
+        return Err(Fault::asking(question));
     }
     let mut replicas =
         Vec::from_iter(audience.reached.into_iter().filter(|it| !it.stays_behind()).map(|it| (it, None)));

@@ -4,9 +4,10 @@
 use std::time::Duration;
 
 use crate::cluster::facts::{Tables, tables};
+use crate::consent::{Risk, Subject};
 use crate::engine::apply::context::{Context, answer_for_error};
 use crate::engine::apply::nodes::Nodes;
-use crate::plan::{Method, Plan, WRITE_STALL};
+use crate::plan::{Method, Plan};
 use crate::run::{Answer, Fault, FaultKind};
 use crate::text::seconds;
 
@@ -44,10 +45,11 @@ pub(crate) fn overrun(nodes: &Nodes, plan: &Plan) -> Option<String> {
     /// An instant statement can take so long, and no other method would help.
     const UNAVOIDABLE: Duration = Duration::from_millis(100);
     let ((stall, number), limit) = (nodes.sender.longest_stall, plan.policy.max_stall);
-    if stall <= limit.max(UNAVOIDABLE) || plan.accepts(WRITE_STALL) {
+    let statement = plan.statement(number);
+    let subject = statement.map_or(Subject::CLUSTER, |statement| statement.source.subject());
+    if stall <= limit.max(UNAVOIDABLE) || plan.accepted.allows(Risk::WriteStall, &subject) {
         return None;
     }
-    let statement = plan.statement(number);
     let remedy = match statement.and_then(|it| it.stall_model()) {
         Some(_) => "`schema plan --calibrate` corrects later estimates, and `--method shadow-table` avoids the stall.",
         None => "That step moves no rows, so look for an overloaded node or a slow disk.",

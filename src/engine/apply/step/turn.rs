@@ -9,6 +9,7 @@ use super::incompatible_rows::RowChecks;
 use super::rejoin::{Rejoin, SELF_REJOIN_TIMEOUT};
 use crate::balancer::{Emptied, Error, FleetSaved, Trouble};
 use crate::cluster::ClusterError;
+use crate::consent::{Question, Risk, Subject};
 use crate::engine::apply::context::timings::Timings;
 use crate::engine::apply::context::{Context, POLL, failed};
 use crate::engine::apply::nodes::Nodes;
@@ -21,7 +22,8 @@ use crate::engine::runtime::reporter::Reporter;
 use crate::engine::runtime::signals::Stop;
 use crate::engine::runtime::wait::Wait;
 use crate::event::Event;
-use crate::plan::{LOCK_RELEASED, Plan};
+use crate::plan::Plan;
+use crate::run::WayOn;
 use crate::run::{Answer, Direction, Fault, FaultKind, Goal, State};
 
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
@@ -365,7 +367,7 @@ async fn wait_until_empty(
 /// Waits for the clients that have taken a named lock on the node since the plan. Once new sessions go elsewhere, a second job could
 /// take the same lock there. False if the run was asked to stop.
 async fn wait_for_named_locks(cx: &mut Context<'_>, node: usize, stop: &Stop) -> Result<bool, Fault> {
-    if !cx.plan.rolls() || cx.accepts(LOCK_RELEASED) {
+    if !cx.plan.rolls() || cx.consent().allows(Risk::LockReleased, &Subject::CLUSTER) {
         return Ok(true);
     }
     let name = cx.nodes.name(node);
@@ -382,9 +384,11 @@ async fn wait_for_named_locks(cx: &mut Context<'_>, node: usize, stop: &Stop) ->
             Err(_) => {
                 let text = format!(
                     "Node {name} was not drained: thread {thread} holds a lock by GET_LOCK there, and a second client could take \
-                     it on another node. Let that job end first, or add --accept {LOCK_RELEASED}."
+                     it on another node."
                 );
-                return Err(Fault::new(FaultKind::Refused, text));
+                let question =
+                    Question::new(Risk::LockReleased, &Subject::CLUSTER, text).safer("Let that job end first.");
+                return Err(Fault { way_on: WayOn::Resume, ..Fault::asking(question) });
             }
         }
     }

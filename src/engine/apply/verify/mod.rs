@@ -4,18 +4,17 @@ pub(crate) mod indexes;
 pub(crate) mod rows;
 
 use super::context::Context;
-use crate::plan::ROWS_UNCHECKED;
+use crate::consent::{Question, Risk, Subject};
 use crate::run::{Ending, Outcome};
 
 /// Keeps a run open whose last check could not look, unless the user has accepted that. `why` says what was not checked.
 fn end_unchecked(cx: &Context<'_>, ending: &mut Ending, why: &str) {
-    if cx.accepts(ROWS_UNCHECKED) {
-        ending.text = format!("{} {why}", ending.text).trim_start().to_owned();
-        return;
+    let question = Question::new(Risk::RowsUnchecked, &Subject::CLUSTER, format!("All statements have run. {why}"));
+    match cx.consent().require(question.safer("`schema resume` checks again.")) {
+        Ok(()) => ending.text = format!("{} {why}", ending.text).trim_start().to_owned(),
+        Err(question) => {
+            (ending.outcome, ending.text) = (Outcome::Resumable, question.to_string());
+            ending.question = Some(Box::new(question));
+        }
     }
-    ending.outcome = Outcome::Resumable;
-    ending.text = format!(
-        "All statements have run. {why} `schema resume` checks again. With `--accept {ROWS_UNCHECKED}`, it ends the run \
-         even if that fails."
-    );
 }

@@ -8,12 +8,13 @@ use tokio::time::{Instant, timeout};
 use super::{end_unchecked, indexes};
 use crate::cluster::facts::innodb_ids::TableIds;
 use crate::cluster::{Node, Session, Speed, compare_rows};
+use crate::consent::{Question, Risk, Subject};
 use crate::ddl::ast::Kind;
 use crate::engine::apply::context::Context;
 use crate::engine::runtime::signals::Signals;
 use crate::event::Event;
 use crate::join::join_all;
-use crate::plan::{ROWS_UNCHECKED, VerifyRows};
+use crate::plan::VerifyRows;
 use crate::report::verify_rows::{not_compared, progress, verdict};
 use crate::run::{Answer, Ending, Fault, FaultKind, Goal, Outcome, State};
 use crate::sql::TableName;
@@ -69,8 +70,12 @@ pub(crate) async fn compare_fenced_tables(cx: &mut Context<'_>) -> Result<(), An
     let comparison = compare(cx, &nodes, tables, None).await;
     let why = match comparison.verdict() {
         RowVerdict::Equal => return Ok(()),
-        RowVerdict::Unknown if cx.plan.accepts(ROWS_UNCHECKED) => return Ok(()),
-        RowVerdict::Unknown => describe_uncompared(&comparison),
+        RowVerdict::Unknown => {
+            let cause = format!("No node has converted the table. {}", describe_uncompared(&comparison));
+            let subject = cx.pass.statement(0).map_or(Subject::CLUSTER, |statement| statement.source.subject());
+            let answered = cx.consent().require(Question::new(Risk::RowsUnchecked, &subject, cause));
+            return answered.map_err(|question| Answer::Failed(Fault::asking(question)));
+        }
         RowVerdict::Different => differences(&comparison),
     };
     Err(Answer::Failed(Fault::new(FaultKind::Refused, format!("No node has converted the table. {why}"))))
@@ -85,7 +90,7 @@ pub(crate) async fn compare_repaired_tables(cx: &mut Context<'_>, tables: &BTree
     let comparison = compare(cx, &nodes, tables.iter().collect(), None).await;
     let found = match comparison.verdict() {
         RowVerdict::Equal => return Ok(()),
-        RowVerdict::Unknown if cx.accepts(ROWS_UNCHECKED) => return Ok(()),
+        RowVerdict::Unknown if cx.consent().allows(Risk::RowsUnchecked, &Subject::CLUSTER) => return Ok(()),
         RowVerdict::Unknown => describe_uncompared(&comparison),
         RowVerdict::Different => differences(&comparison),
     };

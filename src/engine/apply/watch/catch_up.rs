@@ -4,11 +4,12 @@ use super::signs::{self, Bypass};
 use super::write_watch::{self, watches_due, watches_ending_here};
 use super::{checksums, fenced_source, stops};
 use crate::cluster::ClusterError;
+use crate::consent::Risk;
 use crate::engine::apply::context::current_pass::CurrentPass;
 use crate::engine::apply::context::{Context, answer_for_error};
 use crate::engine::apply::replay::records::Records;
 use crate::engine::apply::replay::{Findings, Replayer};
-use crate::plan::{COPIED_MEANWHILE, Replay, SourceCheck, WRITTEN_KEYS_TABLE, Watch, WatchRecord};
+use crate::plan::{Replay, SourceCheck, WRITTEN_KEYS_TABLE, Watch, WatchRecord};
 use crate::run::Answer;
 
 /// Replays backfills on the rows that clients have written since. With `last`, fences writes first.
@@ -44,7 +45,7 @@ pub(crate) async fn refuse_lost_fences(cx: &mut Context<'_>, standby: &[Watch]) 
         if !write_watch::lacks_triggers(cx, fence).await.map_err(answer_for_error)? {
             continue;
         }
-        if !accepts_loss(cx) {
+        if !accepts_loss(cx, fence) {
             return Err(stops::fence_lost(fence));
         }
         write_watch::restore_triggers(cx, fence).await.map_err(answer_for_error)?;
@@ -98,7 +99,7 @@ async fn check_watch(cx: &mut Context<'_>, watch: &Watch, check: SourceCheck<'_>
     deal_with_records(cx, &[watch]).await?;
     match (check, bypass) {
         (SourceCheck::Recompute(replay), bypass) => recompute(cx, watch, replay, bypass).await,
-        _ if accepts_loss(cx) => Ok(()),
+        _ if accepts_loss(cx, watch) => Ok(()),
         (SourceCheck::Compare(source), _) => {
             match fenced_source::count_writes_past_fence(&mut cx.nodes, &cx.run, watch, source).await {
                 Ok(0) => Ok(()),
@@ -131,8 +132,8 @@ async fn recompute(cx: &mut Context<'_>, watch: &Watch, replay: &Replay, bypass:
 }
 
 /// Only a `resume` can accept the loss of writes that a stop has reported. The same code in a plan is about its refusals.
-fn accepts_loss(cx: &Context<'_>) -> bool {
-    cx.watcher.answers.iter().any(|code| code == COPIED_MEANWHILE)
+fn accepts_loss(cx: &Context<'_>, watch: &Watch) -> bool {
+    cx.answers_to_stop.allows(Risk::CopiedMeanwhile, &watch.subject())
 }
 
 async fn deal_with_records(cx: &mut Context<'_>, watches: &[&Watch]) -> Result<(), Answer> {
@@ -181,7 +182,7 @@ async fn conclude(
 /// Behind a fence, a record is of a write that came while the run was stopped.
 async fn refuse_recorded_writes(cx: &mut Context<'_>, watch: &Watch) -> Result<(), Answer> {
     let (writes @ 1.., _) = pending(cx, watch).await? else { return Ok(()) };
-    if !accepts_loss(cx) {
+    if !accepts_loss(cx, watch) {
         return Err(stops::written_while_stopped(watch, writes));
     }
     cx.hint(format!("The run goes on without {writes} write(s) to {}, as accepted.", watch.table));

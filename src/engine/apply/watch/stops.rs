@@ -1,9 +1,10 @@
 //! What a run says when it stops before a statement that could lose the writes of clients, and the ways on that it offers.
 
 use crate::cluster::ClusterError;
+use crate::consent::{Question, Risk};
 use crate::engine::apply::context::{answer_for_error, failed, failed_by};
 use crate::engine::apply::replay::Conflict;
-use crate::plan::{COPIED_MEANWHILE, KEEP_CLIENT_VALUES, RECOMPUTE_VALUES, Watch};
+use crate::plan::Watch;
 use crate::run::{Answer, Fault, FaultKind, WayOn};
 
 /// How many rows a message lists.
@@ -35,60 +36,57 @@ pub(super) fn rows_differ(watch: &Watch, conflicts: &[Conflict], bypass: Option<
     };
     let mut listed = Vec::from_iter(conflicts.iter().take(SHOWN_ROWS).map(|conflict| conflict.shown.clone()));
     listed.extend((rows > SHOWN_ROWS).then(|| format!("and {} more", rows - SHOWN_ROWS)));
-    if watch.earlier.is_some() {
-        let text = format!(
-            "{rows} row(s) of {table} do not hold what the tool's fill computes from them, and clients may have stored these \
-             values. The source is untouched, and none of these rows was overwritten.\n    {}",
-            listed.join("\n    ")
-        );
-        return stop(WayOn::Choose, failed(text));
-    }
-    let text = format!(
-        "{rows} row(s) of {table} do not hold what the backfill of statement {from} computes from them. {why} The source is \
-         untouched, and none of these rows was overwritten.\n    {}{}",
-        listed.join("\n    "),
-        answers_to_resume()
+    let found = match watch.earlier {
+        Some(_) => "the tool's fill computes from them, and clients may have stored these values.".to_owned(),
+        None => format!("the backfill of statement {from} computes from them. {why}"),
+    };
+    let mut cause = format!(
+        "{rows} row(s) of {table} do not hold what {found} The source is untouched, and none of these rows was overwritten.\n    {}",
+        listed.join("\n    ")
     );
-    stop(WayOn::Choose, failed(text))
-}
-
-/// The lines that end the text of a run which stays open because rows differ.
-pub(in crate::engine::apply) fn answers_to_resume() -> String {
-    format!(
-        "\n  To keep the stored values, and lose what the source says:\n    schema resume --accept {KEEP_CLIENT_VALUES}\n  \
-         To overwrite them with the computed values:\n    schema resume --accept {RECOMPUTE_VALUES}\n  \
-         You can also correct the rows and run `schema resume`, or end the run with `schema abort`."
-    )
+    if watch.earlier.is_none() {
+        cause += "\n  You can correct the rows and run `schema resume`, or end the run with `schema abort`.";
+    }
+    Answer::Failed(Fault::asking(
+        Question::new(Risk::KeepClientValues, &watch.subject(), cause).or(Risk::RecomputeValues),
+    ))
 }
 
 /// Writes have happened that no replay can make up for. `what` is a sentence on them.
-fn writes_missed(what: &str) -> Answer {
-    let text = format!(
-        "{what} End the run with `schema abort`, bring those writes over, and apply the rest. If you \
-         have brought them over already, or can do without them: `schema resume --accept {COPIED_MEANWHILE}`."
-    );
-    stop(WayOn::Abort, failed(text))
+fn writes_missed(watch: &Watch, what: &str) -> Answer {
+    let safer = "End the run with `schema abort`, bring those writes over, and apply the rest. Go on only if you have brought them over \
+                 already, or can do without them.";
+    stop(WayOn::Abort, Fault::asking(Question::new(Risk::CopiedMeanwhile, &watch.subject(), what).safer(safer)))
 }
 
-pub(super) fn written_while_stopped(Watch { table, from, .. }: &Watch, writes: u64) -> Answer {
-    writes_missed(&format!(
-        "Clients have written {writes} row(s) of {table} while the run stood still. From statement {from} on its fence would have \
+pub(super) fn written_while_stopped(watch @ Watch { table, from, .. }: &Watch, writes: u64) -> Answer {
+    writes_missed(
+        watch,
+        &format!(
+            "Clients have written {writes} row(s) of {table} while the run stood still. From statement {from} on its fence would have \
          rejected these writes, because the migration can lose them, and it cannot be replayed on single rows."
-    ))
+        ),
+    )
 }
 
-pub(super) fn fence_lost(Watch { table, .. }: &Watch) -> Answer {
-    writes_missed(&format!(
-        "{table} has lost the run's triggers while the run stood still, so it is unknown what clients have written there. Such \
+pub(super) fn fence_lost(watch @ Watch { table, .. }: &Watch) -> Answer {
+    writes_missed(
+        watch,
+        &format!(
+            "{table} has lost the run's triggers while the run stood still, so it is unknown what clients have written there. Such \
          writes have found some rows done, and others not."
-    ))
+        ),
+    )
 }
 
-pub(super) fn written_past_fence(Watch { table, from, .. }: &Watch, rows: u64) -> Answer {
-    writes_missed(&format!(
-        "{rows} row(s) of {table} were written past the run's triggers, for example by a foreign key's cascade. So the backfill of \
+pub(super) fn written_past_fence(watch @ Watch { table, from, .. }: &Watch, rows: u64) -> Answer {
+    writes_missed(
+        watch,
+        &format!(
+            "{rows} row(s) of {table} were written past the run's triggers, for example by a foreign key's cascade. So the backfill of \
          statement {from} is out of date there. Its source is untouched."
-    ))
+        ),
+    )
 }
 
 pub(super) fn written_since_read(Watch { table, .. }: &Watch) -> Answer {
@@ -97,11 +95,14 @@ pub(super) fn written_since_read(Watch { table, .. }: &Watch) -> Answer {
     stop(WayOn::Abort, failed(text))
 }
 
-pub(super) fn triggers_bypassed(Watch { table, from, .. }: &Watch, how: &str) -> Answer {
-    writes_missed(&format!(
-        "Writes to {table} may have gone past the run's triggers, because {how}. The backfill of statement {from} cannot be computed \
+pub(super) fn triggers_bypassed(watch @ Watch { table, from, .. }: &Watch, how: &str) -> Answer {
+    writes_missed(
+        watch,
+        &format!(
+            "Writes to {table} may have gone past the run's triggers, because {how}. The backfill of statement {from} cannot be computed \
          again, so nothing shows whether it is out of date. Its source is untouched."
-    ))
+        ),
+    )
 }
 
 pub(super) fn replay_failed(watch: &Watch, error: ClusterError) -> Answer {

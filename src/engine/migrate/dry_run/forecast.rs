@@ -4,8 +4,9 @@ use std::time::{Duration, Instant};
 
 use serde::Serialize;
 
+use crate::consent::Question;
 use crate::ddl::Reason;
-use crate::engine::migrate::question::Question;
+use crate::engine::migrate::question::Inquiry;
 use crate::failure::Failure;
 use crate::plan::Method;
 use crate::report::run::one_line;
@@ -21,7 +22,7 @@ pub struct Forecast {
     /// The estimated time of the whole command, the tool's own work included.
     pub seconds: f64,
     /// The skip-or-rerun questions that the real run would ask about statements of earlier attempts. The dry run has skipped these.
-    pub doubts: Vec<Question>,
+    pub doubts: Vec<Inquiry>,
     /// Why the cluster is not ready.
     pub not_ready: Option<Failure>,
     /// What this dry run could not see, a sentence each.
@@ -49,8 +50,8 @@ pub struct Step {
     pub notes: Vec<String>,
     /// What the real run warns of.
     pub warnings: Vec<Reason>,
-    /// What the real run asks. It has at least one condition.
-    pub question: Option<Question>,
+    /// What the real run asks. It has at least one question.
+    pub question: Option<Inquiry>,
     /// Why it is refused whatever is accepted.
     pub refusal: Option<String>,
     /// It takes away what the running application may use, or demands what that does not give.
@@ -114,19 +115,22 @@ impl Step {
         ));
     }
 
-    /// Adds the conditions of a question to those that the step has.
-    pub(super) fn ask(&mut self, question: Question) {
-        for (code, text) in question.conditions.iter().cloned() {
-            self.question
-                .get_or_insert_with(|| Question { conditions: Vec::new(), ..question.clone() })
-                .add(&code, text);
+    /// Adds questions to those that the step has.
+    pub(super) fn ask(&mut self, mut inquiry: Inquiry) {
+        for question in std::mem::take(&mut inquiry.questions) {
+            question.add_to(&mut self.question.get_or_insert_with(|| inquiry.clone()).questions);
         }
     }
 }
 
 impl Forecast {
-    /// The statements that need consent, with their conditions.
-    pub fn questions(&self) -> impl Iterator<Item = &Question> {
+    /// What the real run asks, but for its `doubts`.
+    pub fn questions(&self) -> Vec<Question> {
+        self.inquiries().flat_map(|inquiry| inquiry.questions.clone()).collect()
+    }
+
+    /// The statements that need consent, with their questions.
+    pub fn inquiries(&self) -> impl Iterator<Item = &Inquiry> {
         self.steps.iter().filter_map(|step| step.question.as_ref())
     }
 

@@ -7,11 +7,12 @@ use super::forecast::Step;
 use super::tables::Tables;
 use crate::cluster::Connector;
 use crate::config::Settings;
+use crate::consent::WrittenAnswer;
 use crate::ddl::Lost;
 use crate::ddl::ast::Kind;
 use crate::endpoint::Change;
 use crate::engine::migrate::empty_tables::strike_losses_of_empty_tables;
-use crate::engine::migrate::question::{Question, Terms, statement_id};
+use crate::engine::migrate::question::{Inquiry, StatementName, Terms};
 use crate::engine::migrate::shortcut::plan_of_shortcut;
 use crate::engine::migrate::sources::Care;
 use crate::engine::migrate::statement_plan::{plan_alone, request_for, warnings_of};
@@ -35,6 +36,8 @@ pub(super) struct Foresight<'a> {
     pub(super) throwaway: Connector,
     /// What the tool had made before its last row change.
     pub(super) made: Option<NewNames>,
+    /// The answers that it has sent before that row change.
+    pub(super) answers: Vec<WrittenAnswer>,
     carried: Option<Carried>,
     /// What the fast path knows.
     new_tables: Option<NewTables>,
@@ -51,6 +54,7 @@ impl<'a> Foresight<'a> {
             not_ready: None,
             throwaway,
             made: None,
+            answers: Vec::new(),
             carried: None,
             new_tables: None,
         }
@@ -60,10 +64,11 @@ impl<'a> Foresight<'a> {
     pub(super) async fn plan(
         &mut self,
         session: &ToolSession,
-        (sql, dialect): (&str, Dialect),
+        (name, dialect): (&StatementName<'_>, Dialect),
         changed_rows: Option<u64>,
         watches: &[LateWatch],
     ) -> Result<Planned, Failure> {
+        let sql = name.sql;
         let stand_in = self.tables.concerns_changes(sql, dialect, session.default_database()).then(|| StandIn {
             connector: self.throwaway.clone(),
             sizes: self.tables.sizes(),
@@ -71,9 +76,9 @@ impl<'a> Foresight<'a> {
             changed_rows,
         });
         let made = self.made.clone().filter(|_| crate::ddl::parse(sql, dialect).kind == Kind::Dml);
-        let request = Request { stand_in, made, late_watches: watches.to_vec(), ..request_for(session, sql) };
-        let id = statement_id(session.default_database(), sql, dialect);
-        plan_alone(self.connector, self.settings, &self.terms, &mut self.carried, &id, request).await
+        let request =
+            Request { stand_in, made, late_watches: watches.to_vec(), ..request_for(session, sql, name.answers) };
+        plan_alone(self.connector, self.settings, &self.terms, &mut self.carried, name, request).await
     }
 
     /// The step and the plan of a schema change that the throwaway server has yet to run.
@@ -83,10 +88,10 @@ impl<'a> Foresight<'a> {
         session: &ToolSession,
         care: &Care,
     ) -> Result<(Step, Plan), Failure> {
-        let (sql, mut step) = (change.sql.as_str(), Step { notes: care.notes.clone(), ..Step::of(&change.sql) });
+        let mut step = Step { notes: care.notes.clone(), ..Step::of(&change.sql) };
         let plan = match self.plan_of_shortcut(change, session).filter(|_| care.needs_nothing()) {
             Some(plan) => plan,
-            None => self.plan_with_answers(session, (sql, change.dialect), care, &mut step).await?,
+            None => self.plan_with_answers(session, change, care, &mut step).await?,
         };
         let statements = Vec::from_iter(plan.statements.iter().filter(|statement| !statement.idle));
         step.methods.extend(statements.iter().map(|statement| statement.method()));
@@ -112,31 +117,29 @@ impl<'a> Foresight<'a> {
     async fn plan_with_answers(
         &mut self,
         session: &ToolSession,
-        (sql, dialect): (&str, Dialect),
+        change: &Change,
         care: &Care,
         step: &mut Step,
     ) -> Result<Plan, Failure> {
-        let id = statement_id(session.default_database(), sql, dialect);
+        let name = StatementName::of(change, session.default_database());
         loop {
             let Planned { plan, findings, profile, .. } =
-                self.plan(session, (sql, dialect), None, &care.watches).await?;
+                self.plan(session, (&name, change.dialect), None, &care.watches).await?;
             let plan = plan.into_shown();
             let mut shown = plan.clone();
             // A sample may have lost all its rows while the real table keeps some.
             let is_filled =
                 |name: &TableName| self.tables.get(name).is_some_and(|it| it.is_sample() || it.may_lack_values);
             strike_losses_of_empty_tables(&self.throwaway, &mut shown, is_filled).await;
-            let mut question = Question::of(&id, sql, &shown, self.settings, None);
-            question.iter_mut().for_each(|question| self.terms.add_conditions(question, care));
-            match question {
-                Some(question) if question.conditions.is_empty() => {
+            match Inquiry::of_plan(&name, &shown, &care.risks, &self.terms, self.settings) {
+                Some(inquiry) if inquiry.questions.is_empty() => {
                     step.warnings = warnings_of(&plan, &findings);
                     self.not_ready = self.not_ready.take().or_else(|| planner::failure(&findings));
                     self.new_tables.get_or_insert_with(|| NewTables::new(profile, plan.server_version.clone()));
                 }
-                Some(question) if !self.terms.accepts_all(&question) => {
-                    self.terms.accepted.extend(question.answers());
-                    step.ask(question);
+                Some(inquiry) if !self.terms.has_answered(&inquiry) => {
+                    self.terms.accept(&inquiry);
+                    step.ask(inquiry);
                     continue;
                 }
                 _ => {

@@ -22,7 +22,7 @@ use super::care::{sent_schema_change, sent_statement};
 use super::change::read_session_and_commit;
 use super::doubt;
 use super::history::{CommandLine, History};
-use super::question::{Question, Terms, statement_id};
+use super::question::{Inquiry, StatementName, Terms};
 use super::resent::Resent;
 use super::sources::Sources;
 use super::stall::size_of;
@@ -163,12 +163,14 @@ impl<'a> DryRun<'a> {
 
     /// Finds the care for a query or a row change. Its step gets that once the statement has run on the samples.
     async fn before_statement(&mut self, statement: Announced) -> Result<Reply, Failure> {
+        self.foresight.answers.clone_from(&statement.answers);
         let (dialect, sent) = (statement.dialect, sent_statement(statement).await);
-        let id = statement_id(sent.database.as_deref().unwrap_or_default(), &sent.sql, dialect);
         let sql = sent.sql.clone();
+        let name =
+            StatementName::new(sent.database.as_deref().unwrap_or_default(), &sql, dialect, &self.foresight.answers);
         let care = Box::pin(self.sources.examine(sent, dialect)).await?;
-        let question = self.foresight.terms.question_on(&id, &sql, &care);
-        self.foresight.terms.accepted.extend(question.answers());
+        let question = self.foresight.terms.inquire(&name, &care.risks);
+        self.foresight.terms.accept(&question);
         self.foresight.made = Some(care.made().clone());
         self.row_changes.expect(question, care.notes.clone());
         let reply = care.reply();
@@ -176,7 +178,7 @@ impl<'a> DryRun<'a> {
         Ok(reply)
     }
 
-    /// Decides by `--accept` whether a repeated statement is rerun. Without an answer it is skipped, and the question is reported.
+    /// Decides by the user's answers whether a repeated statement is rerun. Without an answer it is skipped, and the question is reported.
     async fn decide_skip_or_rerun(&mut self, repetition: &Repetition, endpoint: &Endpoint) -> Answer {
         if Box::pin(doubt::is_confirmed_by_rows(self.foresight.connector, endpoint, repetition)).await {
             return Answer::PassOver;
@@ -186,8 +188,8 @@ impl<'a> DryRun<'a> {
         answer
     }
 
-    /// The answer that `--accept` gives. Without one, the question is reported.
-    fn given_answer(&mut self, question: Question) -> Option<Answer> {
+    /// The answer that the user has given. Without one, the question is reported.
+    fn given_answer(&mut self, question: Inquiry) -> Option<Answer> {
         let given = self.foresight.terms.answer_to(&question);
         self.timeline.forecast.doubts.extend(given.is_none().then_some(question));
         given

@@ -12,7 +12,7 @@ use super::tables::{Tables, names_in};
 use crate::config::Node;
 use crate::endpoint::{Stall, TriedWrite, WriteSet};
 use crate::engine::migrate::early_commit::reset_of;
-use crate::engine::migrate::question::{Question, statement_id};
+use crate::engine::migrate::question::{Inquiry, StatementName};
 use crate::engine::migrate::row_change::{question_on_chunks, why_not_chunked, why_rollback_needs_it_whole};
 use crate::engine::migrate::stall;
 use crate::engine::migrate::statement_plan::warnings_of;
@@ -68,7 +68,7 @@ pub(super) struct RowChanges {
     committed: Vec<bool>,
     last_write: Option<Instant>,
     /// The question and the notes with which the next row change is kept from losing the writes of clients.
-    care: Option<(Question, Vec<String>)>,
+    care: Option<(Inquiry, Vec<String>)>,
 }
 
 impl RowChanges {
@@ -76,7 +76,7 @@ impl RowChanges {
         self.read.extend(tables);
     }
 
-    pub(super) fn expect(&mut self, question: Question, notes: Vec<String>) {
+    pub(super) fn expect(&mut self, question: Inquiry, notes: Vec<String>) {
         self.care = Some((question, notes));
     }
 
@@ -248,16 +248,17 @@ impl Series {
         if !(is_too_large || self.is_deletion && !write.holds_table_locks) {
             return;
         }
-        let id = statement_id(session.default_database(), &write.sql, write.dialect);
+        let answers = std::mem::take(&mut foresight.answers);
+        let name = StatementName::new(session.default_database(), &write.sql, write.dialect, &answers);
         loop {
-            let planned = match foresight.plan(session, (&write.sql, write.dialect), self.size.rows(), &[]).await {
+            let planned = match foresight.plan(session, (&name, write.dialect), self.size.rows(), &[]).await {
                 Ok(planned) => planned,
                 Err(failure) => return self.step.notes.push(format!("It could not be planned. {}", failure.message)),
             };
-            let why_whole = why_rollback_needs_it_whole(&planned.plan, write.expects_rollback, &id);
-            match question_on_chunks(&id, &write.sql, &planned.plan.shown()) {
-                Some(question) if is_too_large && why_whole.is_none() && !foresight.terms.accepts_all(&question) => {
-                    foresight.terms.accepted.extend(question.answers());
+            let why_whole = why_rollback_needs_it_whole(&planned.plan, write.expects_rollback, &name);
+            match question_on_chunks(&name, &planned.plan.shown()) {
+                Some(question) if is_too_large && why_whole.is_none() && !foresight.terms.has_answered(&question) => {
+                    foresight.terms.accept(&question);
                     self.step.ask(question);
                 }
                 _ => return self.follow_plan(planned, (is_too_large, why_whole), write.expects_rollback),

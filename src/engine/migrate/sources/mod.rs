@@ -27,6 +27,7 @@ use ledger::{Evidence, Step};
 use probe::Probe;
 
 use crate::cluster::{ClusterError, Connector};
+use crate::consent::Risk;
 use crate::ddl::ast::{Body, ColumnDef, Kind, ObjectName};
 use crate::dml::with_sysdate_as_now;
 use crate::endpoint::run_once::Target;
@@ -36,7 +37,7 @@ use crate::engine::apply::watch::checksums;
 use crate::migration::is_framework_table;
 use crate::plan::facts::TableName;
 use crate::plan::past::{Concerns, FirstDefinition, Sent, SentKind};
-use crate::plan::{COPIED_MEANWHILE, FOREIGN_KEY_GAP, Gap, LateWatch, NewNames, Replay, SourceColumn};
+use crate::plan::{Gap, LateWatch, NewNames, Replay, SourceColumn};
 use crate::report::run::one_line;
 use crate::sql::{Dialect, tokens};
 use crate::text::thousands;
@@ -76,8 +77,8 @@ pub(super) struct Care {
     at_risk: Vec<String>,
     /// The watches for its run.
     pub(super) watches: Vec<LateWatch>,
-    /// What the user must accept first: each code, and why.
-    pub(super) conditions: Vec<(&'static str, String)>,
+    /// What the user must accept first: each risk, and why.
+    pub(super) risks: Vec<(Risk, String)>,
     /// What is done for it, a sentence each.
     pub(super) notes: Vec<String>,
     /// It adds a foreign key that some rows break.
@@ -89,7 +90,7 @@ impl Care {
     pub(super) fn reply(&self) -> Reply {
         const WHY_WHOLE: &str =
             "It cannot run in chunks: clients could write between them, and it would lose their writes.";
-        let is_harmless = self.notes.is_empty() && self.conditions.is_empty() && self.concerns.overwrites.is_none();
+        let is_harmless = self.notes.is_empty() && self.risks.is_empty() && self.concerns.overwrites.is_none();
         let mut reply = if is_harmless && self.concerns.clock_of_copy.is_none() {
             Reply::done()
         } else {
@@ -118,7 +119,7 @@ impl Care {
     }
 
     pub(super) fn needs_nothing(&self) -> bool {
-        self.conditions.is_empty() && self.watches.is_empty()
+        self.risks.is_empty() && self.watches.is_empty()
     }
 }
 
@@ -263,7 +264,7 @@ impl<'a> Sources<'a> {
         if care.sent.clock.is_some() && with_sysdate_as_now(&care.sent.sql, dialect) != care.sent.sql {
             let text = "SYSDATE() has moved on since the tool copied rows by their age, so this statement would remove rows that \
                         were not copied. Write NOW() in both statements, or compute the limit once: SET @cut = ...";
-            care.conditions.push((COPIED_MEANWHILE, text.to_owned()));
+            care.risks.push((Risk::CopiedMeanwhile, text.to_owned()));
         }
         if care.sent.clock.is_none() && care.concerns.copies_by_clock {
             care.sent.clock = Some(self.probe.count("SELECT CAST(@@timestamp * 1000000 AS UNSIGNED)").await?);
@@ -299,20 +300,20 @@ impl<'a> Sources<'a> {
         for gap in std::mem::take(&mut care.concerns.opens) {
             if self.clients.use_any(&self.probe, &gap.tables).await? {
                 self.clients.seen_at_gap.extend(gap.tables.iter().map(lower));
-                care.conditions.push((gap.code, gap.text));
+                care.risks.push((gap.risk, gap.text));
             }
         }
         // Clients may have come since the gap was opened. A write that finds the new column empty, and leaves it so, has no trace.
         if let Some(table) = &care.concerns.fills_known_name
             && !self.clients.seen_at_gap.contains(&lower(table))
-            && care.conditions.iter().all(|(code, _)| *code != COPIED_MEANWHILE)
+            && care.risks.iter().all(|(risk, _)| *risk != Risk::CopiedMeanwhile)
             && self.clients.use_any(&self.probe, std::slice::from_ref(table)).await?
         {
             let text = format!(
                 "Clients use {table}, and have found a name that they know empty. What they have written until now can be \
                  wrong or lost."
             );
-            care.conditions.push((COPIED_MEANWHILE, text));
+            care.risks.push((Risk::CopiedMeanwhile, text));
         }
         Ok(())
     }
@@ -411,7 +412,7 @@ impl<'a> Sources<'a> {
                 }
                 Err(found) => {
                     let then = "This statement would lose such writes. Stop the writers, and bring their writes over first. `schema apply` sees both statements, and guards the time between them.";
-                    care.conditions.push((COPIED_MEANWHILE, format!("{found} {then}")));
+                    care.risks.push((Risk::CopiedMeanwhile, format!("{found} {then}")));
                     care.at_risk.extend(sources.into_iter().map(|source| source.id));
                 }
             }
@@ -439,7 +440,7 @@ impl<'a> Sources<'a> {
         {
             let text = "Clients have already written the new column, which has a name that they know. This statement would \
                         overwrite their values.";
-            care.conditions.push((COPIED_MEANWHILE, text.to_owned()));
+            care.risks.push((Risk::CopiedMeanwhile, text.to_owned()));
         }
         for key in &care.concerns.restores_keys {
             if let orphans @ 1.. = self.probe.count(&format!("SELECT COUNT(*) {}", key.orphans)).await? {
@@ -450,14 +451,14 @@ impl<'a> Sources<'a> {
                     thousands(orphans),
                     key.orphans
                 );
-                care.conditions.push((FOREIGN_KEY_GAP, text));
+                care.risks.push((Risk::ForeignKeyGap, text));
                 care.meets_orphans = true;
             }
         }
         Ok(())
     }
 
-    /// Notes a statement that is about to be sent. The user has accepted its conditions.
+    /// Notes a statement that is about to be sent. The user has accepted its risks.
     pub(super) async fn note(&mut self, care: Care, dialect: Dialect) {
         let Care { mut sent, concerns, at_risk, .. } = care;
         // A tool that has read rows, and now stores some, may be copying them.

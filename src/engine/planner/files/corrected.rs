@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::cluster::journal::{Journal, Ledgers, RunRow};
 use crate::cluster::{ClusterError, Connector};
 use crate::config::Settings;
+use crate::consent::{Question, Risk, Subject, advice};
 use crate::engine::planner::cluster_state::unobservable_failure;
 use crate::engine::planner::{Once, Request};
 use crate::engine::runtime::past_runs::{Unfinished, restored_since, unfinished};
@@ -13,9 +14,9 @@ use crate::migration::{Direction, FileId, Text};
 use crate::plan::check::Finding;
 use crate::plan::files::corrected::{Mismatch, rest_after_applied};
 use crate::plan::files::ledger::{Record, same_name};
-use crate::plan::files::pending::{APPLIED_BEFORE, PARTLY_APPLIED, PASS_OVER};
+use crate::plan::files::pending::APPLIED_BEFORE;
 use crate::plan::files::planned::{FileState, PlannedFile};
-use crate::plan::{COPIED_MEANWHILE, WRITTEN_KEYS_TABLE, Watch, WatchRecord};
+use crate::plan::{WRITTEN_KEYS_TABLE, Watch, WatchRecord};
 use crate::reason_code::ReasonCode;
 use crate::run::RunKind;
 use crate::sql::Dialect;
@@ -66,7 +67,7 @@ pub(super) async fn add_progress(
                     undone.push(run.id);
                     continue;
                 }
-                refuse_unwatched_source(request, stopped)?;
+                refuse_unwatched_source(request, &run.id, stopped)?;
             }
             let records = stopped.map(|it| it.records).unwrap_or_default();
             let is_it = |file: &PlannedFile| file.database == *database && file.name == record.id.name;
@@ -79,7 +80,7 @@ pub(super) async fn add_progress(
     };
     is_undone(journal, request, &run).await?;
     let run = run.id;
-    refuse_lost_writes(journal, request, &stopped).await?;
+    refuse_lost_writes(journal, request, &run, &stopped).await?;
     for PlannedFile { database, name, checksum, in_folder, state, applied, .. } in stopped.records {
         let (id, run, at) = (FileId { name, checksum }, run.clone(), String::new());
         ledgers.by_database.entry(database).or_default().add(Record {
@@ -100,23 +101,29 @@ pub(super) async fn add_progress(
 /// # Errors
 /// That seems so, and the run is still open or the user has not answered (exit 3).
 async fn is_undone(journal: &mut Journal, request: &Request, run: &RunRow) -> Result<bool, Failure> {
-    let accepts = |wanted: &str| request.accepted.iter().any(|code| code == wanted);
-    let restored =
-        if accepts(PASS_OVER) { None } else { restored_since(journal, run).await.map_err(unobservable_failure)? };
-    let Some(restored) = restored else { return Ok(false) };
-    let refusal = Failure::refused(format!("{restored} Nothing was changed."))
-        .hint(format!("If nothing was restored, `--accept {PASS_OVER}` skips the statements that have run."));
-    match run.is_open() {
-        true => Err(refusal.hint("Otherwise end that run, and apply the file again.").next("schema abort")),
-        false if accepts(PARTLY_APPLIED) => Ok(true),
-        false => Err(refusal.hint(format!("Otherwise `--accept {PARTLY_APPLIED}` runs the file from its beginning."))),
+    let (consent, subject) = (&request.consent, Subject::named(&[&run.id]));
+    if consent.allows(Risk::PassOver, &subject) {
+        return Ok(false);
+    }
+    let Some(restored) = restored_since(journal, run).await.map_err(unobservable_failure)? else { return Ok(false) };
+    let question = Question::new(Risk::PassOver, &subject, restored);
+    if run.is_open() {
+        let safer = "After a restore, end that run with `schema abort`, and apply the file again. Otherwise what has run can be skipped.";
+        return Err(Failure::unanswered(question.safer(safer)));
+    }
+    let safer = "If nothing was restored, what has run can be skipped.";
+    match consent.allows(Risk::PartlyApplied, &subject) {
+        true => Ok(true),
+        false => Err(Failure::unanswered(question.safer(safer).or(Risk::PartlyApplied))),
     }
 }
 
-/// The watches of a stopped run whose backfill has run, and whose source is still to go. None if the user accepts the loss.
-fn open_watches<'s>(request: &Request, stopped: &'s Unfinished) -> Vec<&'s Watch> {
-    let is_accepted = request.accepted.iter().any(|code| code == COPIED_MEANWHILE || code == PARTLY_APPLIED);
-    let later = stopped.plan.statements.iter().filter(|statement| statement.index >= stopped.next && !is_accepted);
+/// The watches of a stopped run whose backfill has run, and whose source is still to go. None if the file runs from its beginning.
+fn open_watches<'s>(request: &Request, run: &str, stopped: &'s Unfinished) -> Vec<&'s Watch> {
+    if request.consent.allows(Risk::PartlyApplied, &Subject::named(&[run])) {
+        return Vec::new();
+    }
+    let later = stopped.plan.statements.iter().filter(|statement| statement.index >= stopped.next);
     // Rows that are left NULL are no loss: the row check before NOT NULL shows them.
     let is_open = |watch: &&Watch| {
         watch.from < stopped.next && watch.records && watch.replay.as_ref().is_none_or(|it| it.where_null.is_none())
@@ -125,32 +132,44 @@ fn open_watches<'s>(request: &Request, stopped: &'s Unfinished) -> Vec<&'s Watch
 }
 
 /// Refuses to go on after a backfill whose triggers went with its aborted run.
-fn refuse_unwatched_source(request: &Request, stopped: &Unfinished) -> Result<(), Failure> {
-    let Some(watch) = open_watches(request, stopped).into_iter().find(|it| !it.destroys_nothing) else { return Ok(()) };
-    Err(Failure::refused(format!(
-        "An aborted run has applied this file up to a backfill from {}. Nothing has recorded what clients have written there \
-         since, and the rest of the file would lose those writes. Nothing was changed.",
-        watch.table
-    ))
-    .hint(format!("Bring them over, and add `--accept {COPIED_MEANWHILE}`.")))
+fn refuse_unwatched_source(request: &Request, run: &str, stopped: &Unfinished) -> Result<(), Failure> {
+    for watch in open_watches(request, run, stopped).into_iter().filter(|it| !it.destroys_nothing) {
+        let cause = format!(
+            "An aborted run has applied this file up to a backfill from {}. Nothing has recorded what clients have written there \
+             since, and the rest of the file would lose those writes.",
+            watch.table
+        );
+        require_loss_of_writes(request, run, watch, cause)?;
+    }
+    Ok(())
+}
+
+fn require_loss_of_writes(request: &Request, run: &str, watch: &Watch, cause: String) -> Result<(), Failure> {
+    let question = Question::new(Risk::CopiedMeanwhile, &Subject::named(&[run]).on(&watch.table), cause);
+    request.consent.require(question.safer("Bring them over first.")).map_err(Failure::unanswered)
 }
 
 /// Refuses if clients have written to a backfill's source since it ran: only the stopped run could have copied those
 /// writes over.
-async fn refuse_lost_writes(journal: &mut Journal, request: &Request, stopped: &Unfinished) -> Result<(), Failure> {
-    for watch in open_watches(request, stopped) {
+async fn refuse_lost_writes(
+    journal: &mut Journal,
+    request: &Request,
+    run: &str,
+    stopped: &Unfinished,
+) -> Result<(), Failure> {
+    for watch in open_watches(request, run, stopped) {
         let sql = format!(
             "SELECT COUNT(*) FROM {}.{WRITTEN_KEYS_TABLE} WHERE {}",
             journal.database(),
             WatchRecord::condition(&WatchRecord::PENDING, &watch.name)
         );
         if let Some(rows @ 1..) = journal.count(&sql).await.map_err(unobservable_failure)? {
-            return Err(Failure::refused(format!(
+            let cause = format!(
                 "Clients have written {rows} row(s) of {} since statement {} backfilled from it, and the rest of the file would \
-                 lose these writes. Nothing was changed.",
+                 lose these writes.",
                 watch.table, watch.from
-            ))
-            .hint(format!("Bring them over, and add `--accept {COPIED_MEANWHILE}`.")));
+            );
+            require_loss_of_writes(request, run, watch, cause)?;
         }
     }
     Ok(())
@@ -170,7 +189,7 @@ pub(super) fn resume_partial_files(
     dialect: Dialect,
 ) -> Result<(Passed, Vec<Finding>), Failure> {
     let (mut passed, mut findings) = (Passed::new(), Vec::new());
-    let from_beginning = format!("`--accept {PARTLY_APPLIED}` runs the whole file: undo the applied part first.");
+
     for file in files.iter_mut().filter(|file| file.state == FileState::Applied) {
         let Some(path) = file.file.clone() else { continue };
         file.applied = Some(Vec::new());
@@ -179,7 +198,8 @@ pub(super) fn resume_partial_files(
         let partial = known.find_map(|(database, ledger)| Some((database, ledger.resume_point(&file.name)?)));
         let Some((database, (run, applied))) = partial else { continue };
         let Some(text) = request.texts.iter().find(|text| text.name == path) else { continue };
-        if request.accepted.iter().any(|code| code == PARTLY_APPLIED) {
+        let from_beginning = Question::new(Risk::PartlyApplied, &Subject::named(&[run]), "");
+        if request.consent.answers(&from_beginning) {
             continue;
         }
         let earlier = format!("Run {run} has applied a part of `{path}` to `{database}`.");
@@ -195,7 +215,7 @@ pub(super) fn resume_partial_files(
                     APPLIED_BEFORE,
                     ReasonCode::AppliedBefore,
                     format!("{earlier} {next}"),
-                    &from_beginning,
+                    advice::ways_on(&from_beginning.safer("To run the whole file, undo the applied part first.")),
                 ));
                 passed.insert((path, file.database.clone()), rest.passed);
                 (file.database, file.applied) = (database.clone(), Some(applied.to_vec()));
@@ -207,9 +227,9 @@ pub(super) fn resume_partial_files(
             }
             Err(Mismatch { why, .. }) => {
                 let hint = format!("Keep the applied statements as they were; `schema history {run}` shows them.");
-                return Err(Failure::refused(format!("{earlier} {why} Nothing was changed."))
-                    .hint(hint)
-                    .hint(from_beginning));
+                let mut question = from_beginning.safer(hint).safer("Or undo the applied part first.");
+                question.cause = format!("{earlier} {why}");
+                return Err(Failure::unanswered(question));
             }
         }
     }

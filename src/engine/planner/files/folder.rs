@@ -8,6 +8,7 @@ use super::Selector;
 use super::unplaced::refuse_unplaced;
 use crate::cluster::journal::Ledgers;
 use crate::cluster::{ClusterError, Session, quote_text};
+use crate::consent::{Question, Risk, Subject};
 use crate::ddl::ast::Kind;
 use crate::engine::planner::Baseline;
 use crate::engine::planner::cluster_state::unobservable_failure;
@@ -18,15 +19,13 @@ use crate::plan::facts::TableName;
 use crate::plan::files::HISTORY_TABLE;
 use crate::plan::files::ledger::{Ledger, Origin};
 use crate::plan::files::own_tables::touch_only_their_own;
-use crate::plan::files::pending::{Candidate, Matched, NONE_APPLIED, Taken, Target};
+use crate::plan::files::pending::{Candidate, Matched, Taken, Target};
 use crate::plan::files::planned::{FileState, PlannedFile};
 use crate::plan::files::version_table::{listed_files, version_query};
 use crate::reason_code::ReasonCode;
 
 /// The check that names applied files which the folder lacks.
 const MISSING_FILES: &str = "missing-files";
-/// Accepting this code begins a folder of its own in a database that a framework migrates too.
-const BESIDE_FRAMEWORK: &str = "beside-framework";
 
 impl Selector<'_> {
     pub(super) async fn of_folder(
@@ -38,6 +37,15 @@ impl Selector<'_> {
         ledgers: &Ledgers,
     ) -> Result<(Vec<PlannedFile>, Vec<Finding>), Failure> {
         let (mut all, mut missing, none) = (Vec::new(), BTreeSet::new(), Ledger::default());
+        // The questions of all tenants come together.
+        let mut asked = Vec::new();
+        let mut note_question = |failure: Failure| {
+            if failure.questions.is_empty() {
+                return Err(failure);
+            }
+            asked.push(failure);
+            Ok(())
+        };
         for database in databases {
             let ledger = ledgers.by_database.get(database).unwrap_or(&none);
             let made_a_table = |text: &Text| {
@@ -50,17 +58,24 @@ impl Selector<'_> {
             let is_lost = ledger.origin == Origin::LostTable && !is_emptied;
             let had_folder = is_lost && ledger.newest().any(|record| record.in_folder);
             let ledger = if is_lost { &none } else { ledger };
-            let target = Target { database, ledger, accepted: &self.request.accepted };
+            let target = Target { database, ledger, consent: &self.request.consent };
             if let Baseline::Undo(first) = baseline {
                 all.extend(target.undo_baseline(files, first));
                 continue;
             }
-            let mut taken = self.files_taken_as_applied(database, tables, files, baseline, ledger).await?;
+            let mut taken = match self.files_taken_as_applied(database, tables, files, baseline, ledger).await {
+                Ok(taken) => taken,
+                Err(failure) => {
+                    note_question(failure)?;
+                    continue;
+                }
+            };
             taken.files.extend(self.recorded_as_a_whole(files, ledger)?);
-            if had_folder && taken.files.is_empty() && !self.request.accepted.iter().any(|code| code == NONE_APPLIED) {
-                return Err(unknown_position(format!(
+            if had_folder && taken.files.is_empty() {
+                let why = format!(
                     "`{database}` has lost its table `{HISTORY_TABLE}`, as by a restore from before its first run."
-                )));
+                );
+                self.require_none_applied(database, &why).or_else(&mut note_question)?;
             }
             let (matched, texts) = (Matched::of(files, ledger, taken.files.is_empty()), &self.request.texts);
             let is_pending = |at: &usize| {
@@ -74,15 +89,23 @@ impl Selector<'_> {
             }
             let is_in_use = tables.iter().any(|it| is_of_application(it));
             if taken.files.is_empty()
+                && !had_folder
                 && is_in_use
-                && !(self.is_beside_framework() && tables.iter().any(|table| is_version_table(table)))
+                && !(self.is_beside_framework(database) && tables.iter().any(|table| is_version_table(table)))
                 && !target.knows_position(files)
                 && !touch_only_their_own(&self.request.texts, tables, self.dialect)
             {
-                return Err(unknown_position(format!("`{database}` has tables, but no record of this folder.")));
+                let why = format!("`{database}` has tables, but no record of this folder.");
+                self.require_none_applied(database, &why).or_else(&mut note_question)?;
             }
-            all.extend(target.pending_files_of_folder(files, &taken, is_emptied)?);
+            match target.pending_files_of_folder(files, &taken, is_emptied) {
+                Ok(pending) => all.extend(pending),
+                Err(failure) => note_question(failure)?,
+            }
             missing.extend(Matched::of(files, ledger, false).missing().map(|record| &record.id.name));
+        }
+        if let Some(failure) = Failure::asking_all(asked) {
+            return Err(failure);
         }
         if let (Baseline::Undo(first), []) = (baseline, all.as_slice()) {
             let path = files[first].path;
@@ -142,7 +165,7 @@ impl Selector<'_> {
                     |why| refused(format!("The version table {table} cannot be taken over. {why}")).hint(BY_BASELINE);
                 Ok(Taken { files: self.files_listed_in(&table, files).await?.map_err(not_read)?, named: None })
             }
-            (Baseline::None, Some(_)) if self.is_beside_framework() => Ok(Taken::default()),
+            (Baseline::None, Some(_)) if self.is_beside_framework(database) => Ok(Taken::default()),
             // Two records of one history would contradict each other.
             (Baseline::None, Some(table)) => {
                 let listed = self.files_listed_in(&TableName::new(database, table), files).await;
@@ -150,21 +173,31 @@ impl Selector<'_> {
                     Ok(Ok(_)) if readable.len() == 1 => "add `--take-over`",
                     _ => "name the last file that the database has with `--baseline FILE`",
                 };
-                Err(refused(format!("A framework records the migrations of `{database}` in the table `{table}`."))
-                    .hint(format!(
-                        "To go on with it, run it through `schema migrate`. To go on without it, {without_it}."
-                    ))
-                    .hint(format!(
-                        "If this folder is not the framework's, and none of its files has run without `schema`, add \
-                         `--accept {BESIDE_FRAMEWORK}`."
-                    )))
+                let cause = format!("A framework records the migrations of `{database}` in the table `{table}`.");
+                let safer = format!(
+                    "To go on with it, run it through `schema migrate`. To go on without it, {without_it}. The folder can run \
+                     beside it only if it is not the framework's, and none of its files has run without `schema`."
+                );
+                Err(Failure::unanswered(
+                    Question::new(Risk::BesideFramework, &Subject::named(&[database]), cause).safer(safer),
+                ))
             }
             (_, None) | (Baseline::Undo(_), _) => Ok(Taken::default()),
         }
     }
 
-    fn is_beside_framework(&self) -> bool {
-        self.request.accepted.iter().any(|code| code == BESIDE_FRAMEWORK)
+    fn is_beside_framework(&self, database: &str) -> bool {
+        self.request.consent.allows(Risk::BesideFramework, &Subject::named(&[database]))
+    }
+
+    /// Asks about a database that may have had the files by other means. Only a person knows which.
+    fn require_none_applied(&self, database: &str, why: &str) -> Result<(), Failure> {
+        let cause = format!("{why} Old files could run a second time, and destroy data.");
+        let question = Question::new(Risk::NoneApplied, &Subject::named(&[database]), cause);
+        self.request
+            .consent
+            .require(question.safer(format!("If some have run there, {BY_BASELINE}")))
+            .map_err(Failure::unanswered)
     }
 
     /// The indexes in `files` of those that a version table lists as applied, or why it cannot be taken over.
@@ -244,13 +277,6 @@ impl Selector<'_> {
         };
         self.connector.observe(self.node, read).await.map_err(unobservable_failure)
     }
-}
-
-/// The refusal for a database that may have had the files by other means. Only a person knows which, so it has no next command.
-fn unknown_position(why: String) -> Failure {
-    Failure::refused(format!("{why} Old files could run a second time, and destroy data. Nothing was changed."))
-        .hint(format!("If none of the files has run there, add `--accept {NONE_APPLIED}`."))
-        .hint(format!("Otherwise {BY_BASELINE}"))
 }
 
 const BY_BASELINE: &str =

@@ -15,12 +15,13 @@ use super::{Once, Request};
 use crate::cluster::journal::{Journal, Ledgers};
 use crate::cluster::{Connector, Node};
 use crate::config::Settings;
+use crate::consent::{Question, Risk, Subject, advice};
 use crate::ddl::ast::Kind;
 use crate::failure::Failure;
 use crate::migration::{Direction, Rank, Text};
-use crate::plan::check::{Finding, Verdict};
+use crate::plan::check::Finding;
 use crate::plan::files::ledger::{Origin, Record};
-use crate::plan::files::pending::{APPLIED_BEFORE, Candidate, PASS_OVER, RUN_AGAIN, Target};
+use crate::plan::files::pending::{APPLIED_BEFORE, Candidate, Target};
 use crate::plan::files::planned::{FileState, PlannedFile, PlannedFiles};
 use crate::plan::files::tenants::order_with_session_resets;
 use crate::reason_code::ReasonCode;
@@ -46,7 +47,7 @@ impl Selector<'_> {
     /// Selects the texts to run. Needs no query for plain statements in one database.
     ///
     /// # Errors
-    /// No database matches (exit 2), a file runs only with an `--accept` code (exit 3), or the journal cannot be read (exit 4).
+    /// No database matches (exit 2), a file runs only with an answer (exit 3), or the journal cannot be read (exit 4).
     pub(super) async fn select(&self) -> Result<Selected, Failure> {
         let Request { texts, way, once, tenants, .. } = self.request;
         let databases = self.databases().await?;
@@ -142,7 +143,7 @@ impl Selector<'_> {
         ledgers: &Ledgers,
         corrected_run: Option<&str>,
     ) -> Result<(Vec<PlannedFile>, Vec<Finding>), Failure> {
-        let Request { way, once, accepted, .. } = self.request;
+        let Request { way, once, consent, texts, .. } = self.request;
         let state = if *way == Direction::Up { FileState::Applied } else { FileState::Undone };
         let unnamed = [String::new()];
         let (mut all, mut findings) = (Vec::new(), Vec::new());
@@ -150,6 +151,10 @@ impl Selector<'_> {
         let taken: BTreeMap<&String, _> = ledgers.by_database.iter().map(of_whole).collect::<Result<_, Failure>>()?;
         for (at, file) in files.iter().enumerate() {
             let mut before = Vec::new();
+            // The id names the last run, so an answer lets the file run once more, and not for ever.
+            let subject = |record: &Record| Subject::named(&[&file.id.checksum, &record.run]);
+            let may_run_each_time =
+                || texts.iter().any(|text| text.name == file.path && text.may_run_each_time(self.dialect));
             for home in if databases.is_empty() { &unnamed } else { databases } {
                 if taken.get(home).is_some_and(|taken| taken.contains(&at)) {
                     all.push(PlannedFile::new(home, file.id, false, FileState::Baseline));
@@ -182,12 +187,15 @@ impl Selector<'_> {
                     match if file.changeset.is_some() { &Once::Named } else { once } {
                         Once::No if ledger.resume_point(&file.id.name).is_some() => {}
                         Once::No if same.is_some_and(is_of_it) => runs = false,
-                        Once::No => before.extend(same.or(namesake).map(|record| (database, record))),
+                        Once::No => match same.or(namesake) {
+                            Some(record) if record.state != FileState::Partial && may_run_each_time() => {}
+                            record => before.extend(record.map(|record| (database, record))),
+                        },
                         _ if let Some(record) = doubted => {
                             before.push((database, record));
-                            is_passed_over = accepted.iter().any(|code| code == PASS_OVER);
+                            is_passed_over = consent.allows(Risk::PassOver, &subject(record));
                         }
-                        _ => runs &= Target { database, ledger, accepted }.may_run_under_once(file)?,
+                        _ => runs &= Target { database, ledger, consent }.may_run_under_once(file)?,
                     }
                 }
                 if is_passed_over {
@@ -212,23 +220,19 @@ impl Selector<'_> {
                     "{part}`{}` has run before in `{database}`{more}{other}: run {}, {} UTC.",
                     file.path, record.run, record.at
                 );
-                let otherwise = match *once == Once::No && file.changeset.is_none() {
-                    true => "`--once` skips it.".to_owned(),
-                    false => format!(
-                        "Nothing shows that the database has it now. `--accept {PASS_OVER}` takes it as applied."
-                    ),
+                let question = Question::new(Risk::RunAgain, &subject(record), saw);
+                let question = match *once == Once::No && file.changeset.is_none() {
+                    true => question.safer("`--once` skips it.").safer(advice::to_run_each_time()),
+                    false => question.safer("Nothing shows that the database has it now.").or(Risk::PassOver),
                 };
-                findings.push(match accepted.iter().any(|code| code == RUN_AGAIN) {
-                    true => Finding::note(
+                findings.push(match consent.require(question.clone()) {
+                    Ok(()) => Finding::note(
                         APPLIED_BEFORE,
                         ReasonCode::AppliedBefore,
-                        format!("{saw} It will run again."),
+                        format!("{} It will run again.", question.cause),
                         "",
                     ),
-                    false => {
-                        let advice = format!("{otherwise} `--accept {RUN_AGAIN}` runs it again.");
-                        Finding { is_question: true, ..Finding::new(APPLIED_BEFORE, Verdict::Failed, saw, advice) }
-                    }
+                    Err(question) => Finding::open(APPLIED_BEFORE, question),
                 });
             }
         }

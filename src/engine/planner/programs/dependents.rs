@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use crate::consent::{Consent, Risk};
 use crate::ddl::Reason;
 use crate::engine::planner::tables::KnownTables;
 use crate::plan::check::Finding;
-use crate::plan::{Analysis, Dependent, TRIGGER_FAILS, dependents, obstacle, warnings};
+use crate::plan::{Analysis, Dependent, dependents, obstacle, warnings};
 use crate::reason_code::ReasonCode;
 
 /// Attaches to each statement the stored programs that it would break, and warns of programs that could not be read.
@@ -13,15 +14,15 @@ pub(in crate::engine::planner) fn annotate(
     seen: &mut KnownTables,
     analyses: &mut [Analysis],
     obstacles: &mut BTreeMap<usize, Vec<Reason>>,
-    accepted: &[String],
+    consent: &Consent,
 ) {
     let Some(programs) = &seen.programs else { return };
-    let accepted = accepted.iter().any(|code| code == TRIGGER_FAILS);
+
     let found = dependents(analyses, &seen.before, &programs.all);
     for analysis in analyses {
         let of_this: Vec<&Dependent> = found.iter().filter(|dependent| dependent.index == analysis.index).collect();
         let stopping: Vec<Reason> = of_this.iter().filter_map(|dependent| obstacle(dependent)).collect();
-        if !stopping.is_empty() && !accepted {
+        if !stopping.is_empty() && !consent.allows(Risk::TriggerFails, &analysis.source.subject()) {
             obstacles.entry(analysis.index).or_default().extend(stopping);
             let others: Vec<&Dependent> = of_this.iter().copied().filter(|one| obstacle(one).is_none()).collect();
             analysis.judgement.reasons.extend(warnings(&others));

@@ -3,10 +3,10 @@
 use super::filters::sample_discard_names;
 use super::{Audience, find_audience};
 use crate::cluster::Connector;
+use crate::consent::{Question, Risk, SiteQuestion, Subject, advice};
 use crate::ddl::ast::Kind;
-use crate::plan::check::site_answers::SiteQuestion;
 use crate::plan::check::{Finding, Verdict};
-use crate::plan::{Plan, PlannedStatement, WRITE_STALL};
+use crate::plan::{Plan, PlannedStatement};
 use crate::reason_code::ReasonCode;
 
 const CHECK: &str = "replicas";
@@ -58,10 +58,7 @@ fn has_connected_tables(statement: &PlannedStatement) -> bool {
 
 /// The finding for a harm to a replica that only its administrator can rule out.
 fn unless_answered(plan: &Plan, saw: String, otherwise: &str) -> Finding {
-    match SiteQuestion::Replicas.is_answered(plan) {
-        true => Finding::note(CHECK, ReasonCode::AnsweredForSite, saw, otherwise),
-        false => SiteQuestion::Replicas.ask(plan, CHECK, saw, otherwise),
-    }
+    Finding::harm(CHECK, plan, Question::about_site(&SiteQuestion::REPLICAS, saw).safer(otherwise))
 }
 
 impl Audience {
@@ -111,21 +108,30 @@ impl Audience {
                 let saw =
                     format!("The replica {name} has DO_DOMAIN_IDS, so it would skip this change without an error.");
                 let advice = "Use IGNORE_DOMAIN_IDS there instead, or make the change there by hand.";
-                found.push(Finding::harm(CHECK, plan, ReasonCode::NotInBinlog, saw, advice));
+                found.push(Finding::harm(
+                    CHECK,
+                    plan,
+                    Question::new(Risk::NotInBinlog, &Subject::named(&[name]), saw).safer(advice),
+                ));
             }
             if replica.reorders_domains {
                 let saw = format!(
                     "The replica {name} applies GTID domains side by side, so rows may overtake the statement that they need."
                 );
                 let advice = "Set slave_parallel_mode=minimal there until the run has ended.";
-                found.push(Finding::harm(CHECK, plan, ReasonCode::ReplicationStops, saw, advice));
+                found.push(Finding::harm(
+                    CHECK,
+                    plan,
+                    Question::new(Risk::ReplicationStops, &Subject::named(&[name]), saw).safer(advice),
+                ));
             }
         }
         found
     }
 
     fn on_large_drop(&self, plan: &Plan, statement: &PlannedStatement) -> Vec<Finding> {
-        let as_written = format!("Or send the statement as written: `--method toi --accept {WRITE_STALL}`.");
+        let stall = Question::new(Risk::WriteStall, &statement.source.subject(), "");
+        let as_written = format!("Or send the statement as written: `--method toi {}`.", advice::option([&stall]));
         let is_truncate = statement.effect.kind == Kind::TruncateTable;
         let harm = if is_truncate { "would stop" } else { "would keep the table" };
         let renames = format!("Statement {} renames its table away", statement.index);
@@ -158,13 +164,8 @@ impl Audience {
             self.describe_non_server_readers()?,
             statement.index
         );
-        Some(Finding::harm(
-            CHECK,
-            plan,
-            ReasonCode::NotInBinlog,
-            saw,
-            "Empty the table for its consumers too, or write DELETE.",
-        ))
+        let question = Question::new(Risk::NotInBinlog, &statement.source.subject(), saw);
+        Some(Finding::harm(CHECK, plan, question.safer("Empty the table for its consumers too, or write DELETE.")))
     }
 
     fn on_named_tables(&self, plan: &Plan) -> Option<Finding> {

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::engine::migrate::{Forecast, Question, Step};
+use crate::engine::migrate::{Forecast, Inquiry, Step};
 
 /// `code` is the exit code of the tool's command, and `next` the command for the real run, unless that cannot succeed.
 pub(super) fn json(forecast: &Forecast, code: i32, next: Option<&str>) -> Value {
@@ -43,7 +43,8 @@ fn statement(index: usize, step: &Step) -> Value {
     })
 }
 
-fn question(question: &Question) -> Value {
-    let conditions = Vec::from_iter(question.conditions.iter().map(|(code, text)| json!({"code": code, "text": text})));
-    json!({"id": question.id, "sql": question.statement, "conditions": conditions})
+fn question(inquiry: &Inquiry) -> Value {
+    let conditions =
+        Vec::from_iter(inquiry.questions.iter().map(|it| json!({"code": it.risk, "text": it.to_string()})));
+    json!({"id": inquiry.id, "sql": inquiry.statement, "conditions": conditions})
 }

@@ -73,12 +73,12 @@ pub(super) async fn run(
         output::note(CONFINED);
     }
     let forecast = dry_run.end(code, ended, &endpoint)?;
-    let next = (code == 0 && !forecast.has_refusal()).then(|| terms.next(forecast.questions(), &seen));
+    let next = (code == 0 && !forecast.has_refusal()).then(|| terms.next(&forecast.questions(), &seen));
     match args.format {
         Format::Human => output::print_folded(&printable(&page::page(&forecast, next.as_deref(), detail)))?,
         Format::Json => output::print_json(&json::json(&forecast, code, next.as_deref()))?,
     }
-    let is_refused = forecast.has_refusal() || forecast.questions().chain(&forecast.doubts).next().is_some();
+    let is_refused = forecast.has_refusal() || forecast.inquiries().chain(&forecast.doubts).next().is_some();
     forecast.not_ready.map_or(Ok(()), Err)?;
     Ok(if code == 0 && is_refused { ExitCode::Refused.number().into() } else { code })
 }

@@ -1,6 +1,7 @@
 //! A forecast for a person. It ends with what belongs on a ticket.
 
-use crate::engine::migrate::{Commits, Forecast, NO_ROLLBACK, RowForecast, Size, Step};
+use crate::consent::advice;
+use crate::engine::migrate::{Commits, Forecast, Inquiry, NO_ROLLBACK, RowForecast, Size, Step};
 use crate::plan::Method;
 use crate::report::plan::{Detail, MOST_ROWS, QUICK_SECONDS};
 use crate::text::{seconds, thousands};
@@ -27,11 +28,9 @@ pub(super) fn page(forecast: &Forecast, next: Option<&str>, detail: Detail) -> S
             .push(format!("Not listed: {} statement(s) that change few rows.", thousands(forecast.small_row_changes)));
     }
     section("The tool would send these changes:", changes);
-    section("These need your answer:", forecast.questions().map(ToString::to_string).collect());
-    section(
-        "These have run before, or would change rows twice. Answer each with `--accept run-again@ID` or `--accept pass-over@ID`:",
-        forecast.doubts.iter().map(ToString::to_string).collect(),
-    );
+    section("These need your answer:", forecast.inquiries().map(ToString::to_string).collect());
+    let doubt = |inquiry: &Inquiry| format!("{inquiry}\n  {}", advice::sentences(&inquiry.questions).join(" "));
+    section("These have run before, or would change rows twice:", forecast.doubts.iter().map(doubt).collect());
     let refusals = forecast.steps.iter().filter_map(|it| Some(format!("{}\n  {}", it.statement, it.refusal.as_ref()?)));
     section("These are refused, whatever you accept:", refusals.collect());
     section("What this dry run could not see:", forecast.limits.clone());
@@ -42,7 +41,11 @@ pub(super) fn page(forecast: &Forecast, next: Option<&str>, detail: Detail) -> S
     }
     page.push_str("This was a dry run: nothing was changed.\n");
     if let Some(next) = next {
-        let label = if forecast.questions().any(|it| it.risks_outage()) { "To take these risks" } else { "Next" };
+        let label = if forecast.questions().iter().any(|question| !question.risk.is_offered()) {
+            "To take these risks"
+        } else {
+            "Next"
+        };
         page.push_str(&format!("{label}: {next}\n"));
     }
     page

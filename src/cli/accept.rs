@@ -1,0 +1,16 @@
+//! `--accept`.
+
+use crate::consent::Consent;
+/// The answers of a command line.
+#[derive(Clone, Debug, Default, clap::Args)]
+pub(crate) struct AcceptArg {
+    /// Answer a question as it has said: CODE@ID for that one, or CODE for each of that code; may be repeated.
+    #[arg(long, value_name = "CODE[@ID]")]
+    accept: Vec<Consent>,
+}
+
+impl AcceptArg {
+    pub(crate) fn consent(&self) -> Consent {
+        self.accept.iter().fold(Consent::NONE, Consent::and)
+    }
+}
