@@ -366,6 +366,17 @@ fn the_galera_status_has_one_query() {
     }
 }
 
+/// Advice that is worded in many places drifts, and one of them will offer a bare code.
+#[test]
+fn one_module_words_how_to_answer() {
+    let knows_the_option = ["src/consent/advice.rs", "src/report/fold.rs"];
+    for (file, text) in TOP.iter().chain(EDGES).chain(CORE).flat_map(|room| code(room)) {
+        let is_advice = |line: &&str| line.contains("--accept") && !line.starts_with("  schema ");
+        let advice = text.lines().find(is_advice).filter(|_| !knows_the_option.contains(&file.as_str()));
+        assert_eq!(advice, None, "{file} should use consent::advice");
+    }
+}
+
 /// `cargo install --git` looks through the whole repository, and asks which package is meant where it finds two.
 #[test]
 fn there_is_one_package() {

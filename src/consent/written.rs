@@ -59,7 +59,7 @@ impl<'a> Directive<'a> {
     }
 
     /// Without a code it is an ordinary remark.
-    fn of_answer(comment: &'a str) -> Option<Self> {
+    pub(crate) fn of_answer(comment: &'a str) -> Option<Self> {
         Self::read(comment, "accept").filter(|directive| !directive.words.is_empty())
     }
 }

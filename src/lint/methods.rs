@@ -22,8 +22,7 @@ const NO_PLAN_HELP: &str = "`schema apply` rolls it node by node or takes a shad
 const REFUSES: &str = "`schema apply` refuses it as it is";
 
 /// Adds the method to the help of each finding about a stall.
-pub(super) fn add_method_to_help(source: MigrationFile<'_>, file: &ParsedFile<'_>, findings: &mut [Finding]) {
-    let plan = LazyCell::new(|| plan(source, file));
+pub(super) fn add_method_to_help(plan: &LazyCell<Option<Plan>, impl FnOnce() -> Option<Plan>>, file: &ParsedFile<'_>, findings: &mut [Finding]) {
     for finding in findings {
         let Some(unit) = file.unit_at(finding.span.start).map(|at| &file.units[at]) else { continue };
         let is_about_stall = finding.about == Some(Problem::Stall);
@@ -48,7 +47,7 @@ pub(super) fn add_method_to_help(source: MigrationFile<'_>, file: &ParsedFile<'_
     }
 }
 
-fn plan(source: MigrationFile<'_>, file: &ParsedFile<'_>) -> Option<Plan> {
+pub(super) fn plan(source: MigrationFile<'_>, file: &ParsedFile<'_>) -> Option<Plan> {
     if file.units.iter().map(|unit| unit.operations().count().max(1)).sum::<usize>() > MOST_CLAUSES {
         return None;
     }
@@ -82,21 +81,14 @@ fn method_sentence(plan: &Plan, unit: &Unit<'_>) -> Option<String> {
     let is_part = |it: &&PlannedStatement| it.source.written.as_ref().unwrap_or(&it.source.sql) == unit.sql;
     let parts = Vec::from_iter(plan.statements.iter().filter(is_part));
     if let Some(refused) = parts.iter().find(|part| part.method() == Method::Refuse) {
-        return Some(match refused.questions.as_slice() {
-            // A stall is what the finding is about, so the advice to split comes first.
-            [] | [Question { risk: Risk::WriteStall, .. }] => {
-                match refused.alternatives.iter().find(|advice| advice.is(ReasonCode::Split)) {
-                    Some(advice) => format!("{REFUSES}. {}", advice.text),
-                    None => format!("{REFUSES}; `schema plan` says why."),
-                }
-            }
-            questions => format!(
-                "`schema apply` runs it only with `{}`.",
-                advice::option_for_each(questions.iter().map(|it| it.risk))
-            ),
-        });
-    }
-    let methods = [
+        let split = refused.alternatives.iter().find(|advice| advice.is(ReasonCode::Split));
+return Some(match (refused.questions.as_slice(), split) {
+// A stall is what the finding is about, so the advice to split comes first.
+([] | [Question { risk: Risk::WriteStall, .. }], Some(advice)) => format!("{REFUSES}. {}", advice.text),
+([] | [Question { risk: Risk::WriteStall, .. }], None) => format!("{REFUSES}; `schema plan` says why."),
+(questions, _) => format!("`schema apply` runs it only with `{}`.", advice::option_for_each(questions.iter().map(|it| it.risk))),
+}); }
+let methods = [
         (Method::ShadowTable, "makes the change in a shadow table, while writes go on"),
         (Method::Rsu, "rolls it node by node, while writes go on"),
         (Method::Rows, "fills the rows in chunks, while writes go on"),

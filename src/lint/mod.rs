@@ -13,8 +13,8 @@
 //! - A column that a procedure or a prepared text adds is known afterwards. `IF EXISTS (.. data_type = 'text')` before a MODIFY
 //!   gives the old type (`file/if_condition.rs`). Other conditions are not evaluated.
 //! - `cost.rs` judges a statement on an unknown table, and `row_queries.rs` uses the plan's row checks.
-//! - `methods.rs` plans a file under the user's policy, once a finding about a stall asks for that. A file of more than 200
-//!   clauses is not planned.
+//! - `methods.rs` plans a file under the user's policy, once a finding about a stall or `questions.rs` asks for that. A file of more
+//!   than 200 clauses is not planned.
 //! - `file/new_tables.rs` follows CREATE, DROP and RENAME through the file, separately for both ways.
 //!
 //! Modules with their own versions are separate histories. A single file with `--schema` is judged against the dump alone.
@@ -35,6 +35,7 @@ mod findings;
 mod history;
 pub(crate) mod in_plan;
 mod methods;
+mod questions;
 mod row_queries;
 mod rule;
 pub(crate) mod rules;
@@ -45,6 +46,7 @@ mod stats;
 mod testing;
 mod version_tables;
 
+use std::cell::LazyCell;
 use std::ops::Range;
 
 use foldhash::HashSet;
@@ -154,10 +156,19 @@ fn lint_text(
     for finding in &mut findings {
         finding.severity = settings.severity(finding.rule, path, finding.severity).unwrap_or(finding.severity);
     }
-    obey_ignores(&file, settings, &mut findings);
-    deduplicate::drop_covered_findings(&file, &mut findings);
-    deduplicate::merge_across_columns(&file, &mut findings);
-    methods::add_method_to_help(source, &file, &mut findings);
+    let ignored = obey_ignores(&file, settings, &mut findings);
+let answers = questions::Answers::obey(&file, settings, &mut findings);
+deduplicate::drop_covered_findings(&file, &mut findings);
+deduplicate::merge_across_columns(&file, &mut findings);
+let plan = LazyCell::new(|| methods::plan(source, &file));
+methods::add_method_to_help(&plan, &file, &mut findings);
+let planned = if questions::is_worth_a_plan(&file) { &*plan } else { LazyCell::get(&plan).unwrap_or(&None) };
+let mut asked = questions::foresee(&file, settings, &answers, planned.as_ref(), &findings);
+asked.retain(|finding| {
+    !version_tables::is_about_version_table(&file, finding)
+        && file.top_level_unit_at(finding.span.start).is_none_or(|at| !ignored.contains(&at))
+});
+findings.append(&mut asked);
     restore_placeholders(&migration, &mut findings);
     findings.sort_by(|a, b| (a.span.start, a.rule, a.span.end).cmp(&(b.span.start, b.rule, b.span.end)));
     // A procedure that is read as a whole and as what it runs says the same twice.
@@ -219,12 +230,11 @@ fn adjust_for_direction(file: &ParsedFile<'_>, finding: &mut Finding) -> bool {
     find(finding.rule).is_some_and(|rule| rule.on_the_way_down)
 }
 
-/// Drops what comments ask to ignore, and reports comments that give no reason or ignore nothing.
-fn obey_ignores(file: &ParsedFile<'_>, settings: &Settings, findings: &mut Vec<Finding>) {
-    let ignores = ignores(file);
-    if ignores.is_empty() {
-        return;
-    }
+/// Drops what comments ask to ignore, and reports comments that give no reason or ignore nothing. Returns the statements that ignore
+/// `needs-answer`, which is found later.
+fn obey_ignores(file: &ParsedFile<'_>, settings: &Settings, findings: &mut Vec<Finding>) -> HashSet<usize> {
+let (ignores, mut unasked) = (ignores(file), HashSet::default());
+if ignores.is_empty() { return unasked; }
     let numbers: Vec<usize> = file.top_level_units().map(|(number, _)| number).collect();
     let statements: Vec<Range<usize>> = file.top_level_units().map(|(_, unit)| unit.whole()).collect();
     let targets: Vec<Option<usize>> = ignores
@@ -248,7 +258,8 @@ fn obey_ignores(file: &ParsedFile<'_>, settings: &Settings, findings: &mut Vec<F
             continue;
         }
         for rule in &ignore.rules {
-            let found = target.is_some_and(|target| ignored.contains(&(target, rule.as_str())));
+if rule == rules::NEEDS_ANSWER.id { unasked.extend(target); continue; }
+let found = target.is_some_and(|target| ignored.contains(&(target, rule.as_str())));
             let message = match find(rule) {
                 None => format!("No rule is called `{rule}`; `schema rules` lists them."),
                 Some(known) if !found && known.has_needed_context(file.context) => {
@@ -257,10 +268,8 @@ fn obey_ignores(file: &ParsedFile<'_>, settings: &Settings, findings: &mut Vec<F
                 Some(_) => continue,
             };
             if settings.severity(rule, file.path, Severity::Error).is_some() {
-                report(&rules::UNUSED_IGNORE, ignore, message);
-            }
-        }
-    }
+                report(&rules::UNUSED_IGNORE, ignore, message); } } }
+unasked
 }
 
 /// Drops what is to be ignored, and says which comments were right: the statement that each is about, and the rule.

@@ -13,7 +13,10 @@ pub(super) fn found(schema: &str, sql: &str) -> Vec<Finding> {
         context.version = Some(crate::sql::ServerVersion::new(10, 11, 19));
         context.read_schema(schema);
     }
-    lint("V1__x.sql", sql, &context, &Settings::default())
+    let mut found = lint("V1__x.sql", sql, &context, &Settings::default());
+// It speaks beside many rules, and `questions.rs` tests it.
+found.retain(|finding| finding.rule != super::rules::NEEDS_ANSWER.id);
+found
 }
 
 /// No rule has anything to say.

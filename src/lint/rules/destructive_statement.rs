@@ -9,6 +9,7 @@ use std::cell::LazyCell;
 
 use foldhash::{HashMap, HashSet};
 
+use crate::lint::questions::consent_to_loss;
 use crate::ddl::ast::{Body, Kind, ObjectName};
 use crate::ddl::{Loss, Lost};
 use crate::dml::Reach;
@@ -19,7 +20,9 @@ pub(super) const RULE: Rule = Rule::new("destructive-statement", Group::Data, Se
     .page(include_str!("../../../docs/rules/destructive-statement.md"))
     .check(check);
 
-const HELP: &str = "If it is meant, say so in the line above: -- schema: ignore[destructive-statement] reason";
+fn help(unit: &Unit<'_>) -> String {
+format!("If it is meant, say so in the line above: {}", consent_to_loss(unit, &RULE))
+}
 
 fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
     if uninstalls(file) {
@@ -40,7 +43,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
                         Some((from, whole)) if *from < unit.offset => {
                             if !whole {
                                 let what = "What the query before did not copy is lost with it.";
-                                sink.report(place, format!("{loss} {what}")).severity(Severity::Info).help(HELP);
+                                sink.report(place, format!("{loss} {what}")).severity(Severity::Info).help(help(unit));
                             }
                         }
                         _ if stands_for_a_view(file, unit, &loss) || went_with_its_database(file, unit) => {}
@@ -49,25 +52,25 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
                             && (is_table_recreated(file, unit, &loss) || is_initial_cleanup(file, unit)) => {}
                         _ if is_table_recreated(file, unit, &loss)
                             && loss.table.as_ref().is_some_and(|name| versions.contains(name)) => {}
-                        _ if is_table_recreated(file, unit, &loss) => remade.push((unit.direction, place, loss)),
+                        _ if is_table_recreated(file, unit, &loss) => remade.push((unit, place, loss)),
                         _ => {
                             let table = format!("`{}`", loss.table.as_deref().unwrap_or_default());
-                            sink.report(place, loss.to_string()).help(HELP).table(table);
+                            sink.report(place, loss.to_string()).help(help(unit)).table(table);
                         }
                     }
                 }
                 Lost::Database if is_database_recreated(file, unit) => {
-                    sink.report(place, format!("{loss} An empty one takes its place.")).severity(severity).help(HELP);
+                    sink.report(place, format!("{loss} An empty one takes its place.")).severity(severity).help(help(unit));
                 }
                 Lost::Misfits if unit.before.is_none() && !adds_conditions(unit) => {}
-                Lost::Misfits => drop(sink.report(place, loss.to_string()).help(HELP).about(Problem::Misfits)),
-                _ => drop(sink.report(place, loss.to_string()).help(HELP)),
+                Lost::Misfits => drop(sink.report(place, loss.to_string()).help(help(unit)).about(Problem::Misfits)),
+                _ => drop(sink.report(place, loss.to_string()).help(help(unit))),
             }
         }
     }
     // A file that makes a whole schema begins each table so.
-    let Some((way, place, first)) = remade.first() else { return };
-    let remade: Vec<&Loss> = remade.iter().filter(|(other, ..)| other == way).map(|(.., loss)| loss).collect();
+    let Some((unit, place, first)) = remade.first() else { return };
+    let remade: Vec<&Loss> = remade.iter().filter(|(other, ..)| other.direction == unit.direction).map(|(.., loss)| loss).collect();
     let text = match remade.len() {
         1 => format!("{first} An empty one takes its place."),
         many => {
@@ -77,7 +80,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
             format!("{many} tables are dropped with all their rows, and recreated: {}{more}.", names.join(", "))
         }
     };
-    sink.report(place.clone(), text).severity(severity).help(HELP);
+    sink.report(place.clone(), text).severity(severity).help(help(unit));
 }
 
 /// Whether the file is there to remove an application: it has no version, and it or its folder is called so.

@@ -5,6 +5,7 @@
 use foldhash::HashMap;
 
 use super::rename_column::has_new_name;
+use crate::lint::questions::consent_to_loss;
 use crate::ddl::ast::Operation;
 use crate::ddl::model::same_name;
 use crate::ddl::{Instead, Loss, Lost};
@@ -35,7 +36,9 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
             let keep = loss.keep.take();
             let fails =
                 keep.as_ref().is_some_and(|keep| keep.to_uppercase().contains("NOT NULL")) && allows_null(unit, column);
-            let (more, help) = match (&keep, replaced) {
+            let say_so = |how: &str| format!("{how}: {}", consent_to_loss(unit, &RULE));
+let (if_meant, after_release) = (say_so("If it is meant, say so"), say_so("First release an application that does not use the column. Then say so"));
+let (more, help) = match (&keep, replaced) {
                 (Some(_), _) if fails => (
                     "",
                     "MODIFY changes the column and keeps the values. It fails while a row has NULL there: fill those first.",
@@ -47,11 +50,11 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
                 (None, true) => ("", "To change a column and keep its values, write MODIFY COLUMN."),
                 // The application does not find the table at all.
                 (None, false) if has_new_name(file, unit, table) => {
-                    ("", "If it is meant, say so: -- schema: ignore[drop-column] reason")
+                    ("", if_meant.as_str())
                 }
                 (None, false) => (
                     " Every statement that names it fails from then on.",
-                    "First release an application that does not use the column. Then say so: -- schema: ignore[drop-column] reason",
+                    after_release.as_str(),
                 ),
             };
             let keep = keep.filter(|_| !fails).map(|keep| format!("{keep};"));

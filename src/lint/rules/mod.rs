@@ -1,6 +1,7 @@
 //! The rules, one file each. To add one: a file here with a `RULE`, its line in [`RULES`], and its page in `docs/rules`.
 
 mod add_column_with_index;
+mod answer_without_effect;
 pub(super) mod changed_history;
 mod charset_conversion;
 mod check_on_existing_data;
@@ -27,6 +28,7 @@ mod lost_attribute;
 mod missing_primary_key;
 mod mixed_dml_ddl;
 mod named_lock;
+mod needs_answer;
 mod non_innodb_engine;
 mod not_idempotent;
 mod not_null_without_default;
@@ -58,6 +60,8 @@ mod volatile_default;
 use super::rule::Rule;
 
 pub(super) use add_column_with_index::RULE as ADD_COLUMN_WITH_INDEX;
+pub(super) use answer_without_effect::RULE as ANSWER_WITHOUT_EFFECT;
+pub(super) use needs_answer::RULE as NEEDS_ANSWER;
 pub(super) use cluster_stall::RULE as CLUSTER_STALL;
 pub(super) use explicit_algorithm::RULE as EXPLICIT_ALGORITHM;
 pub(super) use foreign_key_parent::RULE as FOREIGN_KEY_PARENT;
@@ -114,7 +118,8 @@ pub static RULES: &[&Rule] = &[
     &insert_without_columns::RULE,
     &known_server_bug::RULE,
     &mixed_dml_ddl::RULE,
-    &not_idempotent::RULE,
+    &needs_answer::RULE,
+&not_idempotent::RULE,
     &redundant_index::RULE,
     &not_understood::RULE,
     &reserved_word::RULE,
@@ -123,7 +128,8 @@ pub static RULES: &[&Rule] = &[
     &unreadable::RULE,
     &version_gated_feature::RULE,
     &not_read::RULE,
-    &ignore_without_reason::RULE,
+    &answer_without_effect::RULE,
+&ignore_without_reason::RULE,
     &unused_ignore::RULE,
 ];
 

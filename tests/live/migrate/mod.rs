@@ -1,6 +1,7 @@
 //! Migration tools through the endpoint: what their sessions have, which answers they get, how their histories end, and what
 //! becomes of them when they are killed.
 
+mod answers;
 mod applications;
 mod deploy;
 mod dry_run;
@@ -33,6 +34,7 @@ use crate::support::{BINARY, PATIENCE, Ran, Test, all_caught_up, database, progr
 pub fn tests() -> Vec<Test> {
     let mut tests = applications::tests();
     tests.extend([frameworks::tests(), outside::tests(), questions::tests(), restart::tests()].into_iter().flatten());
+    tests.extend(answers::tests());
     tests.extend(deploy::tests());
     tests.extend(empty_tables::tests());
     tests.extend(dry_run::tests());
