@@ -27,7 +27,7 @@ fn the_main_screens_are_as_recorded() {
     for (name, line, exit_code) in [
         ("help", "--help", 0),
         ("plan", "plan --server-version 10.11 --schema dump.sql -D shop m.sql", 0),
-        ("refused", "plan --server-version 10.11 --schema dump.sql -D shop --accept dataloss wrong.sql", 1),
+        ("refused", "plan --server-version 10.11 --schema dump.sql -D shop wrong.sql", 1),
         ("lint", "lint --server-version 10.11 --schema dump.sql m.sql", 0),
     ] {
         insta::with_settings!({ snapshot_path => "../fixtures/screens", prepend_module_to_snapshot => false }, {

@@ -1,10 +1,11 @@
 //! `--accept`.
 
 use crate::consent::Consent;
+
 /// The answers of a command line.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub(crate) struct AcceptArg {
-    /// Answer a question as it has said: CODE@ID for that one, or CODE for each of that code; may be repeated.
+    /// Answer the question CODE@ID, or each one of a CODE; may be repeated.
     #[arg(long, value_name = "CODE[@ID]")]
     accept: Vec<Consent>,
 }

@@ -22,7 +22,11 @@ const NO_PLAN_HELP: &str = "`schema apply` rolls it node by node or takes a shad
 const REFUSES: &str = "`schema apply` refuses it as it is";
 
 /// Adds the method to the help of each finding about a stall.
-pub(super) fn add_method_to_help(plan: &LazyCell<Option<Plan>, impl FnOnce() -> Option<Plan>>, file: &ParsedFile<'_>, findings: &mut [Finding]) {
+pub(super) fn add_method_to_help(
+    plan: &LazyCell<Option<Plan>, impl FnOnce() -> Option<Plan>>,
+    file: &ParsedFile<'_>,
+    findings: &mut [Finding],
+) {
     for finding in findings {
         let Some(unit) = file.unit_at(finding.span.start).map(|at| &file.units[at]) else { continue };
         let is_about_stall = finding.about == Some(Problem::Stall);
@@ -82,13 +86,17 @@ fn method_sentence(plan: &Plan, unit: &Unit<'_>) -> Option<String> {
     let parts = Vec::from_iter(plan.statements.iter().filter(is_part));
     if let Some(refused) = parts.iter().find(|part| part.method() == Method::Refuse) {
         let split = refused.alternatives.iter().find(|advice| advice.is(ReasonCode::Split));
-return Some(match (refused.questions.as_slice(), split) {
-// A stall is what the finding is about, so the advice to split comes first.
-([] | [Question { risk: Risk::WriteStall, .. }], Some(advice)) => format!("{REFUSES}. {}", advice.text),
-([] | [Question { risk: Risk::WriteStall, .. }], None) => format!("{REFUSES}; `schema plan` says why."),
-(questions, _) => format!("`schema apply` runs it only with `{}`.", advice::option_for_each(questions.iter().map(|it| it.risk))),
-}); }
-let methods = [
+        return Some(match (refused.questions.as_slice(), split) {
+            // A stall is what the finding is about, so the advice to split comes first.
+            ([] | [Question { risk: Risk::WriteStall, .. }], Some(advice)) => format!("{REFUSES}. {}", advice.text),
+            ([] | [Question { risk: Risk::WriteStall, .. }], None) => format!("{REFUSES}; `schema plan` says why."),
+            (questions, _) => format!(
+                "`schema apply` runs it only with `{}`.",
+                advice::option_for_each(questions.iter().map(|it| it.risk))
+            ),
+        });
+    }
+    let methods = [
         (Method::ShadowTable, "makes the change in a shadow table, while writes go on"),
         (Method::Rsu, "rolls it node by node, while writes go on"),
         (Method::Rows, "fills the rows in chunks, while writes go on"),

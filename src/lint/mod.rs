@@ -157,18 +157,18 @@ fn lint_text(
         finding.severity = settings.severity(finding.rule, path, finding.severity).unwrap_or(finding.severity);
     }
     let ignored = obey_ignores(&file, settings, &mut findings);
-let answers = questions::Answers::obey(&file, settings, &mut findings);
-deduplicate::drop_covered_findings(&file, &mut findings);
-deduplicate::merge_across_columns(&file, &mut findings);
-let plan = LazyCell::new(|| methods::plan(source, &file));
-methods::add_method_to_help(&plan, &file, &mut findings);
-let planned = if questions::is_worth_a_plan(&file) { &*plan } else { LazyCell::get(&plan).unwrap_or(&None) };
-let mut asked = questions::foresee(&file, settings, &answers, planned.as_ref(), &findings);
-asked.retain(|finding| {
-    !version_tables::is_about_version_table(&file, finding)
-        && file.top_level_unit_at(finding.span.start).is_none_or(|at| !ignored.contains(&at))
-});
-findings.append(&mut asked);
+    let answers = questions::Answers::obey(&file, settings, &mut findings);
+    deduplicate::drop_covered_findings(&file, &mut findings);
+    deduplicate::merge_across_columns(&file, &mut findings);
+    let plan = LazyCell::new(|| methods::plan(source, &file));
+    methods::add_method_to_help(&plan, &file, &mut findings);
+    let planned = if questions::is_worth_a_plan(&file) { &*plan } else { LazyCell::get(&plan).unwrap_or(&None) };
+    let mut asked = questions::foresee(&file, settings, &answers, planned.as_ref(), &findings);
+    asked.retain(|finding| {
+        !version_tables::is_about_version_table(&file, finding)
+            && file.top_level_unit_at(finding.span.start).is_none_or(|at| !ignored.contains(&at))
+    });
+    findings.append(&mut asked);
     restore_placeholders(&migration, &mut findings);
     findings.sort_by(|a, b| (a.span.start, a.rule, a.span.end).cmp(&(b.span.start, b.rule, b.span.end)));
     // A procedure that is read as a whole and as what it runs says the same twice.
@@ -233,8 +233,10 @@ fn adjust_for_direction(file: &ParsedFile<'_>, finding: &mut Finding) -> bool {
 /// Drops what comments ask to ignore, and reports comments that give no reason or ignore nothing. Returns the statements that ignore
 /// `needs-answer`, which is found later.
 fn obey_ignores(file: &ParsedFile<'_>, settings: &Settings, findings: &mut Vec<Finding>) -> HashSet<usize> {
-let (ignores, mut unasked) = (ignores(file), HashSet::default());
-if ignores.is_empty() { return unasked; }
+    let (ignores, mut unasked) = (ignores(file), HashSet::default());
+    if ignores.is_empty() {
+        return unasked;
+    }
     let numbers: Vec<usize> = file.top_level_units().map(|(number, _)| number).collect();
     let statements: Vec<Range<usize>> = file.top_level_units().map(|(_, unit)| unit.whole()).collect();
     let targets: Vec<Option<usize>> = ignores
@@ -258,8 +260,11 @@ if ignores.is_empty() { return unasked; }
             continue;
         }
         for rule in &ignore.rules {
-if rule == rules::NEEDS_ANSWER.id { unasked.extend(target); continue; }
-let found = target.is_some_and(|target| ignored.contains(&(target, rule.as_str())));
+            if rule == rules::NEEDS_ANSWER.id {
+                unasked.extend(target);
+                continue;
+            }
+            let found = target.is_some_and(|target| ignored.contains(&(target, rule.as_str())));
             let message = match find(rule) {
                 None => format!("No rule is called `{rule}`; `schema rules` lists them."),
                 Some(known) if !found && known.has_needed_context(file.context) => {
@@ -268,8 +273,11 @@ let found = target.is_some_and(|target| ignored.contains(&(target, rule.as_str()
                 Some(_) => continue,
             };
             if settings.severity(rule, file.path, Severity::Error).is_some() {
-                report(&rules::UNUSED_IGNORE, ignore, message); } } }
-unasked
+                report(&rules::UNUSED_IGNORE, ignore, message);
+            }
+        }
+    }
+    unasked
 }
 
 /// Drops what is to be ignored, and says which comments were right: the statement that each is about, and the rule.

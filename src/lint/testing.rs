@@ -14,9 +14,9 @@ pub(super) fn found(schema: &str, sql: &str) -> Vec<Finding> {
         context.read_schema(schema);
     }
     let mut found = lint("V1__x.sql", sql, &context, &Settings::default());
-// It speaks beside many rules, and `questions.rs` tests it.
-found.retain(|finding| finding.rule != super::rules::NEEDS_ANSWER.id);
-found
+    // It speaks beside many rules, and `questions.rs` tests it.
+    found.retain(|finding| finding.rule != super::rules::NEEDS_ANSWER.id);
+    found
 }
 
 /// No rule has anything to say.

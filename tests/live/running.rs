@@ -81,7 +81,7 @@ pub fn plan(sandbox: &Sandbox, method: Method, steps: &[Step<'_>]) -> Plan {
         nodes: sandbox.nodes().iter().map(|node| node.name().to_owned()).collect(),
         policy: policy(),
         wanted: galera_schema::plan::Override::Auto,
-        accepted: Vec::new(),
+        accepted: galera_schema::consent::Consent::NONE,
         check_timeout: None,
         pauses_purge: false,
         writer: None,

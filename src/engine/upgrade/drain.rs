@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use super::runner::Runner;
+use super::runner::{AT_START_NOTE_KEY, Runner};
 use super::steps::StepNote;
 use crate::balancer::{FleetSaved, Trouble};
 use crate::engine::runtime::drain;
@@ -21,8 +21,6 @@ const BALANCER_OUTAGE_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The key of the journal note with the balancer state that a node was given back.
 const ADMITTED_NOTE_KEY: &str = "admitted";
-/// The key of the journal note with the balancers before the run's first drain. It belongs to no node.
-pub(super) const AT_START_NOTE_KEY: &str = "balancers-at-start";
 
 impl Runner<'_> {
     /// Drains the node in all balancers, and waits for its sessions to end.

@@ -10,7 +10,6 @@ use serde_json::{Map, Value, json};
 use tokio::sync::watch;
 
 use super::bundle::Bundle;
-use super::drain::AT_START_NOTE_KEY;
 use super::hosts::Hosts;
 use super::schema_fingerprint::Fingerprints;
 use super::{Confirm, finished, is_out_of_service_during, observe};
@@ -40,6 +39,8 @@ const CHECKS_TO_WARN_AGAIN: [&str; 6] =
 pub(super) const OLD_SETTINGS_NOTE_KEY: &str = "before";
 /// The key of the journal note with the objects that differed between nodes before a node's turn. Verification ignores them.
 pub(super) const SCHEMA_DIFF_NOTE_KEY: &str = "differed";
+/// The key of the journal note with the balancers before the run's first drain. It belongs to no node.
+pub(super) const AT_START_NOTE_KEY: &str = "balancers-at-start";
 /// The key of the journal note on a node that was a cluster of its own, and has not rejoined since.
 pub(super) const APART_NOTE_KEY: &str = "apart";
 /// The key of the journal note with a node's [`Reboot`].

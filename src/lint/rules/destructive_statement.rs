@@ -9,10 +9,10 @@ use std::cell::LazyCell;
 
 use foldhash::{HashMap, HashSet};
 
-use crate::lint::questions::consent_to_loss;
 use crate::ddl::ast::{Body, Kind, ObjectName};
 use crate::ddl::{Loss, Lost};
 use crate::dml::Reach;
+use crate::lint::questions::consent_to_loss;
 use crate::lint::{Group, NameChange, ParsedFile, Problem, Rule, Severity, Sink, Unit};
 use crate::migration::{is_unordered, is_versioned};
 
@@ -21,7 +21,7 @@ pub(super) const RULE: Rule = Rule::new("destructive-statement", Group::Data, Se
     .check(check);
 
 fn help(unit: &Unit<'_>) -> String {
-format!("If it is meant, say so in the line above: {}", consent_to_loss(unit, &RULE))
+    format!("If it is meant, say so in the line above: {}", consent_to_loss(unit, &RULE))
 }
 
 fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
@@ -60,7 +60,9 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
                     }
                 }
                 Lost::Database if is_database_recreated(file, unit) => {
-                    sink.report(place, format!("{loss} An empty one takes its place.")).severity(severity).help(help(unit));
+                    sink.report(place, format!("{loss} An empty one takes its place."))
+                        .severity(severity)
+                        .help(help(unit));
                 }
                 Lost::Misfits if unit.before.is_none() && !adds_conditions(unit) => {}
                 Lost::Misfits => drop(sink.report(place, loss.to_string()).help(help(unit)).about(Problem::Misfits)),
@@ -70,7 +72,8 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
     }
     // A file that makes a whole schema begins each table so.
     let Some((unit, place, first)) = remade.first() else { return };
-    let remade: Vec<&Loss> = remade.iter().filter(|(other, ..)| other.direction == unit.direction).map(|(.., loss)| loss).collect();
+    let remade: Vec<&Loss> =
+        remade.iter().filter(|(other, ..)| other.direction == unit.direction).map(|(.., loss)| loss).collect();
     let text = match remade.len() {
         1 => format!("{first} An empty one takes its place."),
         many => {

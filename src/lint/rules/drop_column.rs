@@ -5,11 +5,11 @@
 use foldhash::HashMap;
 
 use super::rename_column::has_new_name;
-use crate::lint::questions::consent_to_loss;
 use crate::ddl::ast::Operation;
 use crate::ddl::model::same_name;
 use crate::ddl::{Instead, Loss, Lost};
 use crate::lint::clauses::old_and_new_name;
+use crate::lint::questions::consent_to_loss;
 use crate::lint::{Group, NameChange, ParsedFile, Rule, Severity, Sink, Unit};
 
 pub(super) const RULE: Rule = Rule::new("drop-column", Group::Compatibility, Severity::Warning)
@@ -37,8 +37,11 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
             let fails =
                 keep.as_ref().is_some_and(|keep| keep.to_uppercase().contains("NOT NULL")) && allows_null(unit, column);
             let say_so = |how: &str| format!("{how}: {}", consent_to_loss(unit, &RULE));
-let (if_meant, after_release) = (say_so("If it is meant, say so"), say_so("First release an application that does not use the column. Then say so"));
-let (more, help) = match (&keep, replaced) {
+            let (if_meant, after_release) = (
+                say_so("If it is meant, say so"),
+                say_so("First release an application that does not use the column. Then say so"),
+            );
+            let (more, help) = match (&keep, replaced) {
                 (Some(_), _) if fails => (
                     "",
                     "MODIFY changes the column and keeps the values. It fails while a row has NULL there: fill those first.",
@@ -49,13 +52,8 @@ let (more, help) = match (&keep, replaced) {
                 }
                 (None, true) => ("", "To change a column and keep its values, write MODIFY COLUMN."),
                 // The application does not find the table at all.
-                (None, false) if has_new_name(file, unit, table) => {
-                    ("", if_meant.as_str())
-                }
-                (None, false) => (
-                    " Every statement that names it fails from then on.",
-                    after_release.as_str(),
-                ),
+                (None, false) if has_new_name(file, unit, table) => ("", if_meant.as_str()),
+                (None, false) => (" Every statement that names it fails from then on.", after_release.as_str()),
             };
             let keep = keep.filter(|_| !fails).map(|keep| format!("{keep};"));
             let column = column.clone();

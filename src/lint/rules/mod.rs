@@ -61,12 +61,12 @@ use super::rule::Rule;
 
 pub(super) use add_column_with_index::RULE as ADD_COLUMN_WITH_INDEX;
 pub(super) use answer_without_effect::RULE as ANSWER_WITHOUT_EFFECT;
-pub(super) use needs_answer::RULE as NEEDS_ANSWER;
 pub(super) use cluster_stall::RULE as CLUSTER_STALL;
 pub(super) use explicit_algorithm::RULE as EXPLICIT_ALGORITHM;
 pub(super) use foreign_key_parent::RULE as FOREIGN_KEY_PARENT;
 pub(super) use ignore_without_reason::RULE as IGNORE_WITHOUT_REASON;
 pub(super) use mixed_dml_ddl::RULE as MIXED_DML_DDL;
+pub(super) use needs_answer::RULE as NEEDS_ANSWER;
 pub(super) use not_read::RULE as NOT_READ;
 pub(super) use server_refuses::RULE as SERVER_REFUSES;
 pub(super) use split_alter::RULE as SPLIT_ALTER;
@@ -119,7 +119,7 @@ pub static RULES: &[&Rule] = &[
     &known_server_bug::RULE,
     &mixed_dml_ddl::RULE,
     &needs_answer::RULE,
-&not_idempotent::RULE,
+    &not_idempotent::RULE,
     &redundant_index::RULE,
     &not_understood::RULE,
     &reserved_word::RULE,
@@ -129,7 +129,7 @@ pub static RULES: &[&Rule] = &[
     &version_gated_feature::RULE,
     &not_read::RULE,
     &answer_without_effect::RULE,
-&ignore_without_reason::RULE,
+    &ignore_without_reason::RULE,
     &unused_ignore::RULE,
 ];
 

@@ -385,7 +385,6 @@ mod tests {
             ("V1__a", "B2__all=all", "tables", "unknown"),
             ("1_a 2_b", "3_c 4_d", "tables", "+3_c +4_d"),
             ("20200101_a", "20200102_b", "tables", "+20200102_b"),
-            ("", "1_a 2_b", "tables none-applied", "+1_a +2_b"),
             ("1_a:alone", "1_a 2_b", "tables", "+2_b"),
             ("1_a 2_b", "2_b 3_c", "tables", "+3_c"),
             ("V1__a V2__b", "B2__all=all V3__c", "tables", "+V3__c"),

@@ -431,8 +431,8 @@ fn accepting_a_condition_opens_only_that_one() {
     case.around.has_balancer = false;
     case.around.open_run = Ok(Some("Run 7 is open.".into()));
     let target = Target::parse(case.target).unwrap();
-    let accept = ["no-balancer".to_owned(), "no-open-run".to_owned()];
-    let plan = make(&case.nodes, &case.around, &target, case.direction, &accept.join(",").parse().unwrap());
+    let accept = Consent::from(vec!["no-balancer".to_owned(), "no-open-run".to_owned()]);
+    let plan = make(&case.nodes, &case.around, &target, case.direction, &accept);
     let obstacles: Vec<&str> = plan.obstacles().map(|check| check.code.as_str()).collect();
     assert_eq!(obstacles, ["no-open-run"]);
 }

@@ -102,7 +102,8 @@ fn send(sandbox: &Sandbox, config: &Path, door: Door, sql: &str, answers: &BTree
 
 async fn each_question_takes_only_its_own_answer(door: Door) -> Result<(), Error> {
     let sandbox = shared().await;
-    let (other_statement, stopped) = (Subject::statement("shop", "DROP TABLE other"), if door == Door::Apply { 3 } else { 1 });
+    let (other_statement, stopped) =
+        (Subject::statement("shop", "DROP TABLE other"), if door == Door::Apply { 3 } else { 1 });
     let mut wrong = Vec::new();
     for &(risks, _, policy, sql) in CASES.iter().filter(|case| case.1.contains(&door)) {
         load(&sandbox, sql).await?;
@@ -110,7 +111,9 @@ async fn each_question_takes_only_its_own_answer(door: Door) -> Result<(), Error
         let config = match policy {
             Policy::Usual => with_policies(&sandbox, []),
             Policy::NoTriggers => with_policies(&sandbox, [forbid(&["guards", "shadow-table"])]),
-            Policy::BareRoll => with_policies(&sandbox, [("max_stall", "1ms".into()), forbid(&["guards", "shadow-table"])]),
+            Policy::BareRoll => {
+                with_policies(&sandbox, [("max_stall", "1ms".into()), forbid(&["guards", "shadow-table"])])
+            }
             Policy::Stall => with_policies(&sandbox, [("max_stall", "1ms".into()), forbid(&["rsu", "shadow-table"])]),
         };
         let send = |answers: &BTreeSet<String>| send(&sandbox, config.path(), door, sql, answers);
@@ -119,7 +122,10 @@ async fn each_question_takes_only_its_own_answer(door: Door) -> Result<(), Error
         // Each start gets the advice of the one before, but for one answer. So each question stops a run by itself.
         let last = loop {
             let ran = send(&answers);
-            let Some(answer) = advised(&ran).difference(&answers).next().cloned().filter(|_| ran.code == stopped) else { break ran };
+            let Some(answer) = advised(&ran).difference(&answers).next().cloned().filter(|_| ran.code == stopped)
+            else {
+                break ran;
+            };
             asked.insert(answer.split('@').next().unwrap().to_owned());
             answers.insert(answer);
         };
@@ -144,7 +150,10 @@ const ANSWER: &str = "-- schema: accept[data-loss] unread since release 41\n";
 async fn a_reviewed_drop_deploys_without_an_option() -> Result<(), Error> {
     let sandbox = shared().await;
     database(&sandbox, "shop").await;
-    let folder = Folder::of(&[("V1__t.sql", "CREATE TABLE t (id INT PRIMARY KEY, a INT, b INT); INSERT INTO t VALUES (1, 1, 1);")]);
+    let folder = Folder::of(&[(
+        "V1__t.sql",
+        "CREATE TABLE t (id INT PRIMARY KEY, a INT, b INT); INSERT INTO t VALUES (1, 1, 1);",
+    )]);
     folder.apply(&sandbox, &[]).expect_code(0);
     let (first, second) = ("ALTER TABLE t DROP a;\n", "ALTER TABLE t DROP b;\n");
     for (text, says) in [
@@ -187,7 +196,8 @@ async fn a_file_that_says_so_runs_each_time() -> Result<(), Error> {
 async fn each_edited_file_is_named() -> Result<(), Error> {
     let sandbox = shared().await;
     database(&sandbox, "shop").await;
-    let files = [("V1__a.sql", "CREATE TABLE a (id INT PRIMARY KEY);"), ("V2__b.sql", "CREATE TABLE b (id INT PRIMARY KEY);")];
+    let files =
+        [("V1__a.sql", "CREATE TABLE a (id INT PRIMARY KEY);"), ("V2__b.sql", "CREATE TABLE b (id INT PRIMARY KEY);")];
     let folder = Folder::of(&files);
     folder.apply(&sandbox, &[]).expect_code(0);
     files.iter().for_each(|(name, text)| drop(folder.write((name, &format!("{text}\nDO 1;")))));
