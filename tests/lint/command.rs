@@ -231,7 +231,7 @@ fn settings_come_from_the_configuration() {
         ("legacy/a.sql", DROP),
         (
             "schema.toml",
-            "[lint]\nfail_on = 'warning'\n[[lint.path]]\npaths = ['legacy/**']\nrules = { destructive-statement = 'off' }\n",
+            "[lint]\nfail_on = 'warning'\n[[lint.path]]\npaths = ['legacy/**']\nrules = { destructive-statement = 'off', needs-answer = 'off' }\n",
         ),
         ("wrong.toml", "[lint]\nrules = { no-such-rule = 'off' }\n"),
     ]);

@@ -48,7 +48,7 @@ const TABLES: &str = "
     CREATE TABLE parent (id INT PRIMARY KEY); INSERT INTO parent VALUES (0)";
 const LARGE_TABLE: &str = "
     CREATE TABLE big (id INT PRIMARY KEY, a INT, zero INT, e ENUM('x', 'y'), s VARCHAR(9) CHARACTER SET latin1);
-    INSERT INTO big SELECT seq, seq, 0, 'x', 'a' FROM seq_1_to_30000; ANALYZE TABLE big";
+    INSERT INTO big SELECT seq, seq, 0, 'x', 'a' FROM seq_1_to_60000; ANALYZE TABLE big";
 
 const BOTH: &[Door] = &[Door::Apply, Door::Migrate];
 const APPLY: &[Door] = &[Door::Apply];
@@ -70,9 +70,20 @@ const CASES: &[(&[Risk], &[Door], Policy, &str)] = {
         (&[R::WriteStall], BOTH, Stall, "ALTER TABLE big FORCE"),
         (&[R::NoNulls], BOTH, BareRoll, "ALTER TABLE big MODIFY a INT NOT NULL"),
         (&[R::RowsSatisfyCheck], BOTH, BareRoll, "ALTER TABLE big ADD CHECK (a > 0)"),
-        (&[R::NoDuplicates, R::SingleWriter], BOTH, BareRoll, "ALTER TABLE big ADD UNIQUE (a)"),
-        (&[R::AsciiOnly, R::ConversionWindow], BOTH, BareRoll, "ALTER TABLE big MODIFY s VARCHAR(9) CHARACTER SET utf8mb4"),
+        (&[R::NoDuplicates], BOTH, BareRoll, "ALTER TABLE big ADD UNIQUE (a)"),
+        (&[R::AsciiOnly, R::ConversionWindow, R::ValuesFitOldType], BOTH, BareRoll, "ALTER TABLE big MODIFY s VARCHAR(9) CHARACTER SET utf8mb4"),
         (&[R::ValuesFitOldType, R::ConversionWindow], BOTH, BareRoll, "ALTER TABLE big MODIFY a BIGINT"),
+        (&[R::ValuesFitNewType, R::ConversionWindow, R::DataLoss], BOTH, BareRoll, "ALTER TABLE big MODIFY s VARCHAR(5) CHARACTER SET latin1"),
+        (&[R::ValuesInBothRanges, R::DataLoss], BOTH, BareRoll, "ALTER TABLE big MODIFY a INT UNSIGNED"),
+        (&[R::RemovedMemberUnused, R::DataLoss], BOTH, BareRoll, "ALTER TABLE big MODIFY e ENUM('x')"),
+        (&[R::NewMemberUnused], BOTH, BareRoll, "ALTER TABLE big MODIFY e ENUM('x', 'y', 'z'), FORCE"),
+        (&[R::NewColumnUnused], BOTH, BareRoll, "ALTER TABLE big ADD c INT, FORCE"),
+        (&[R::DroppedColumnUnused, R::DataLoss], BOTH, BareRoll, "ALTER TABLE big DROP s, FORCE"),
+        (&[R::RenamedColumnUnused], BOTH, BareRoll, "ALTER TABLE big CHANGE a b INT, FORCE"),
+        (&[R::NoOrphans], BOTH, BareRoll, "ALTER TABLE big ADD FOREIGN KEY (zero) REFERENCES parent (id)"),
+        (&[R::NoDuplicates, R::NoNulls, R::SingleWriter], BOTH, BareRoll, "ALTER TABLE big DROP PRIMARY KEY, ADD PRIMARY KEY (id, a)"),
+        (&[R::NoZeros], BOTH, BareRoll, "ALTER TABLE big MODIFY id INT AUTO_INCREMENT"),
+        (&[R::RowsInPartitions], BOTH, BareRoll, "ALTER TABLE big PARTITION BY RANGE (id) (PARTITION p VALUES LESS THAN (1000000))"),
     ]
 };
 
@@ -130,7 +141,7 @@ async fn each_question_takes_only_its_own_answer(door: Door) -> Result<(), Error
             answers.insert(answer);
         };
         if last.code != 0 || asked != risks.iter().map(ToString::to_string).collect() {
-            wrong.push(format!("{sql}: asked {asked:?}, and ended with {}\n{}", last.code, last.stderr));
+            wrong.push(format!("{sql}: asked {asked:?}, and ended with {}\n{:.600}", last.code, last.stderr));
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
@@ -168,9 +179,10 @@ async fn a_reviewed_drop_deploys_without_an_option() -> Result<(), Error> {
     assert_eq!(columns(&sandbox, "shop", "t").await?, "id*,a,b");
     folder.write(("V2__drop.sql", &format!("{ANSWER}{first}{ANSWER}{second}")));
     assert_says(&in_shop(&sandbox, &["plan", folder.path()]).expect_code(0), &["unread since release 41"]);
-    folder.apply(&sandbox, &[]).expect_code(0);
-    assert_eq!(columns(&sandbox, "shop", "t").await?, "id*");
-    assert_says(&schema(&sandbox, &["history", "last"]).expect_code(0), &["unread since release 41"]);
+    let deployed = folder.apply(&sandbox, &[]).expect_code(0).stderr;
+assert_eq!(columns(&sandbox, "shop", "t").await?, "id*");
+let last = Regex::new("[0-9]{8}-[0-9]{6}-[0-9a-f]{6}").unwrap().find(&deployed).unwrap().as_str();
+assert_says(&schema(&sandbox, &["history", last]).expect_code(0), &["unread since release 41"]);
     folder.write(("V2__drop.sql", &format!("{first}{second}")));
     assert_says(&folder.apply(&sandbox, &[]).expect_code(0), &["Nothing is pending."]);
     Ok(())
