@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Balancer, Client, Error, Hazards, Kept, Pending, Route, SavedState, Traffic, Trouble, View, Watch};
+use super::{
+    Absence, Balancer, Client, Error, Hazards, Kept, Pending, Route, SavedState, Traffic, Trouble, View, Watch,
+};
 
 /// How long a balancer that was asked to take a node back may need to see that it is healthy: a few health checks.
 const ADMIT_TIMEOUT: Duration = Duration::from_secs(60);
@@ -241,6 +243,16 @@ impl Fleet {
             nodes.extend(retry_while_unreachable(|| balancer.co_writers(node)).await?);
         }
         Ok(nodes)
+    }
+
+    /// The first [`Balancer::moves_open_sessions`] of any balancer.
+    pub async fn moves_open_sessions(&self, node: &str, absence: Absence) -> Result<Option<String>, Error> {
+        for balancer in &self.balancers {
+            if let Some(cause) = retry_while_unreachable(|| balancer.moves_open_sessions(node, absence)).await? {
+                return Ok(Some(cause));
+            }
+        }
+        Ok(None)
     }
 
     /// The [`Balancer::routes`] of all balancers.

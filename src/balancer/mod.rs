@@ -138,6 +138,11 @@ pub trait Balancer: Send + Sync {
         Box::pin(async { Ok(()) })
     }
 
+    /// Why the turn of `node` would move open sessions to another node without their state, in sentences. Changes nothing.
+    fn moves_open_sessions<'a>(&'a self, _node: &'a str, _absence: Absence) -> Pending<'a, Option<String>> {
+        Box::pin(async { Ok(None) })
+    }
+
     /// The queries that it has seen and that hold one of these names, in lower case; `None` when it keeps none.
     fn queries<'a>(&'a self, _names: &'a [String]) -> Pending<'a, Option<Kept>> {
         Box::pin(async { Ok(None) })
@@ -229,6 +234,14 @@ pub enum SavedState {
     Kubernetes(kubernetes::BeforeDrain),
     /// What a script said.
     Command(command::BeforeDrain),
+}
+
+/// What happens to a node in its turn.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Absence {
+    Drain,
+    /// It is drained, and joins the cluster anew.
+    Restart,
 }
 
 /// What a platform would do to a roll.

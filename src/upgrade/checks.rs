@@ -11,6 +11,7 @@ use super::timers::{
     JOIN_OPTIONS, MIN_JOIN_STALL_SECONDS, QUICK_JOIN_STALL, has_auto_evict, is_off, max_join_stall_seconds,
 };
 use super::{ProviderVersion, known_bugs, next_series, packages, quorum as votes, removed_options};
+use crate::consent::Risk;
 use crate::plan::check::{Verdict, faults, osu_method_findings, sentences};
 use crate::plan::facts::{NodeFacts, NodeObservation, format_node_groups, nodes_by, seen_node, seen_nodes};
 use crate::run::Direction;
@@ -40,6 +41,7 @@ pub(super) fn all(subject: &Subject) -> Vec<Check> {
         disk(subject),
         backup(subject),
     ];
+    checks.extend(moved_sessions(subject));
     checks.extend(super::settings::checks::all(subject));
     checks.extend(packages::package_lists_are_current(subject));
     checks.extend(packages::provider_is_available(subject));
@@ -470,6 +472,12 @@ fn balancer(subject: &Subject) -> Check {
 
 /// A node that a balancer sends nothing to is left like that, and does not serve after its turn either. It may be one
 /// of those that have to serve while another is away; the run would find that in the middle.
+/// The master comes last, and its move is the certain one.
+fn moved_sessions(subject: &Subject) -> Option<Check> {
+    let cause = subject.pending.iter().rev().find_map(|node| subject.around.moves_sessions.get(node))?;
+    Some(Check::fail(Risk::SessionStateLost.code(), cause).acceptable())
+}
+
 fn in_service(subject: &Subject) -> Check {
     let code = "in-service";
     let around = subject.around;

@@ -33,6 +33,8 @@ pub(crate) struct Surroundings {
     pub last: Vec<String>,
     /// By node: why its drain would be refused.
     pub undrainable: BTreeMap<String, Undrainable>,
+    /// By node: why its turn would move open sessions to another node. Empty if the site has answered that question.
+    pub moves_sessions: BTreeMap<String, String>,
     /// By node: the variables that a file or the command line sets, in lower case. A node is missing where that could not be
     /// read.
     pub configured: BTreeMap<String, BTreeSet<String>>,
@@ -140,6 +142,7 @@ impl Default for Surroundings {
             has_balancer: false,
             balancer_trouble: Vec::new(),
             undrainable: BTreeMap::new(),
+            moves_sessions: BTreeMap::new(),
             out_of_service: BTreeMap::new(),
             last: Vec::new(),
             configured: BTreeMap::new(),

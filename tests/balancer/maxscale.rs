@@ -4,10 +4,10 @@ use std::net::TcpListener;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use galera_schema::balancer::{Fleet, Trouble};
+use galera_schema::balancer::{Absence, Fleet, Trouble};
 use galera_schema::failure::{ExitCode, Failure};
 
-use super::maxscale_server::{Shared, StandIn};
+use super::maxscale_server::{Shared, StandIn, State};
 use super::{drain, fleet, nodes, settings};
 
 #[test]
@@ -216,5 +216,30 @@ async fn what_cannot_be_used_is_said_before_anything_is_done() {
         let failure = Failure::from(Fleet::open(&[settings], &nodes(), 2).unwrap().check().await.unwrap_err());
         assert_eq!(failure.code, code, "{failure}");
         assert!(failure.message.contains(expected) && !failure.to_string().contains("wrong"), "{failure}");
+    }
+}
+
+#[tokio::test]
+async fn open_sessions_move_only_where_readwritesplit_can_get_another_master() {
+    type Layout = fn(&mut State);
+    // Whether they move for a drain of the master n1, for a drain of n2, and for a restart of n2.
+    let layouts: [(Layout, [bool; 3]); 7] = [
+        (|_| (), [true, false, true]),
+        (|it| it.routes_connections = true, [false; 3]),
+        (|it| it.master = "", [false; 3]),
+        (|it| it.disable_master_failback = true, [true, false, false]),
+        (|it| it.servers[0].priority = 1, [true, false, true]),
+        (|it| (it.use_priority, it.servers[0].priority) = (true, 1), [true, false, false]),
+        (|it| (it.use_priority, it.servers[1].priority) = (true, -1), [true, false, false]),
+    ];
+    for (at, (layout, expected)) in layouts.into_iter().enumerate() {
+        let maxscale = StandIn::start();
+        layout(&mut maxscale.state());
+        let fleet = fleet(maxscale.kind("mariadb", None));
+        let turns = [("n1", Absence::Drain), ("n2", Absence::Drain), ("n2", Absence::Restart)];
+        for ((node, absence), expected) in turns.into_iter().zip(expected) {
+            let cause = fleet.moves_open_sessions(node, absence).await.unwrap();
+            assert_eq!(cause.is_some(), expected, "layout {at}, {node} {absence:?}: {cause:?}");
+        }
     }
 }

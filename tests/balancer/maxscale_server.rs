@@ -29,6 +29,8 @@ pub struct State {
     pub master: &'static str,
     /// Whether the service is a readwritesplit that cannot replay transactions.
     pub loses_transactions: bool,
+    /// Whether the service is a readconnroute over all Synced servers instead.
+    pub routes_connections: bool,
     /// The configuration in `config_sync_cluster`, and the version of it that this MaxScale has.
     pub shared: Option<Arc<Mutex<Shared>>>,
     pub version: u64,
@@ -211,8 +213,8 @@ impl State {
                 let service = json!({
                     "id": "rw", "type": "services",
                     "attributes": {
-                        "router": "readwritesplit",
-                        "parameters": { "transaction_replay": !self.loses_transactions },
+                        "router": if self.routes_connections { "readconnroute" } else { "readwritesplit" },
+                        "parameters": { "transaction_replay": !self.loses_transactions, "router_options": "synced" },
                     },
                     "relationships": { "servers": { "data": self.related() } },
                 });

@@ -22,18 +22,29 @@ pub(super) struct Choice {
 /// The priority of a server that is never made the master.
 const NEVER_MASTER_PRIORITY: i64 = -1;
 
-fn parameter<'a>(resource: &'a Value, name: &str) -> Option<&'a Value> {
+pub(super) fn parameter<'a>(resource: &'a Value, name: &str) -> Option<&'a Value> {
     resource.pointer("/attributes/parameters")?.get(name)
 }
 
-fn has_relationship(resource: &Value, kind: &str, name: &str) -> bool {
+pub(super) fn has_relationship(resource: &Value, kind: &str, name: &str) -> bool {
     let related = resource.pointer(&format!("/relationships/{kind}/data")).and_then(Value::as_array);
     related.into_iter().flatten().any(|one| one["id"] == name)
 }
 
 /// Whether galeramon may make this server the master, once it goes by priority.
 fn may_lead(server: &Value) -> bool {
-    parameter(server, "priority").and_then(Value::as_i64).unwrap_or(0) >= 0
+    priority(server) >= 0
+}
+
+pub(super) fn priority(server: &Value) -> i64 {
+    parameter(server, "priority").and_then(Value::as_i64).unwrap_or(0)
+}
+
+/// Whether a service has any of the monitor's servers. One that lacks the master counts as well: the next one may be among them.
+pub(super) fn serves_from(service: &Value, monitor: &Value, servers: &[Value]) -> bool {
+    let mut names = servers.iter().filter_map(|server| server["id"].as_str());
+    has_relationship(service, "monitors", monitor["id"].as_str().unwrap_or_default())
+        || names.any(|name| has_relationship(monitor, "servers", name) && has_relationship(service, "servers", name))
 }
 
 /// What clients of a service lose when another server becomes the master, and the parameters that prevent it.
@@ -55,7 +66,7 @@ fn loss_on_master_change(service: &Value) -> Option<(&'static str, &'static str)
 }
 
 impl MaxScale {
-    async fn list_resources(&self, kind: &str) -> Result<Vec<Value>, Error> {
+    pub(super) async fn list_resources(&self, kind: &str) -> Result<Vec<Value>, Error> {
         let body = self.get(&format!("/v1/{kind}")).await?;
         Ok(body.get("data").and_then(Value::as_array).cloned().unwrap_or_default())
     }
@@ -89,15 +100,8 @@ impl MaxScale {
             ))
             .hint("Give one of them another priority: maxctrl alter server NAME priority=0."));
         }
-        // One that has only the other servers counts as well: the new master is among them.
-        let concerned = |service: &Value| {
-            has_relationship(service, "monitors", name)
-                || servers
-                    .iter()
-                    .filter_map(|one| one["id"].as_str())
-                    .any(|id| has_relationship(monitor, "servers", id) && has_relationship(service, "servers", id))
-        };
-        for service in self.list_resources("services").await?.iter().filter(|service| concerned(service)) {
+        let services = self.list_resources("services").await?;
+        for service in services.iter().filter(|service| serves_from(service, monitor, &servers)) {
             let Some((lost, remedy)) = loss_on_master_change(service) else { continue };
             let service = service["id"].as_str().unwrap_or_default();
             return Err(refused(format!("When another server becomes it, clients of service {service} lose {lost}."))
@@ -111,7 +115,7 @@ impl MaxScale {
             monitor: name.to_owned(),
             use_priority: is_on("use_priority"),
             disable_master_failback: is_on("disable_master_failback"),
-            priority: own.and_then(|own| parameter(own, "priority")).and_then(Value::as_i64).unwrap_or(0),
+            priority: own.map_or(0, priority),
         })
     }
 

@@ -1,10 +1,12 @@
 //! MaxScale, by its REST API.
 //!
 //! `PUT /v1/servers/NAME/set?state=drain` keeps new sessions away. The master's turn comes last: another server becomes the
-//! master first (`master.rs`). An empty server goes into maintenance (`maintenance.rs`).
+//! master first (`master.rs`), which can move open sessions (`sessions.rs`). An empty server
+//! goes into maintenance (`maintenance.rs`).
 
 mod maintenance;
 mod master;
+mod sessions;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -22,7 +24,8 @@ use self::master::Choice;
 use super::https::{agent, certificates};
 use super::password::Password;
 use super::{
-    Balancer, BalancerEntry, DownServer, Error, NodeView, Pending, SavedState, Standing, Traffic, Trouble, View, Watch,
+    Absence, Balancer, BalancerEntry, DownServer, Error, NodeView, Pending, SavedState, Standing, Traffic, Trouble,
+    View, Watch,
 };
 use crate::plan::Failover;
 
@@ -469,6 +472,10 @@ impl Balancer for MaxScale {
             }
             Ok(Some(Traffic { connections: Some(connections), failover, moves_sessions: true }))
         })
+    }
+
+    fn moves_open_sessions<'a>(&'a self, node: &'a str, absence: Absence) -> Pending<'a, Option<String>> {
+        Box::pin(self.why_sessions_move(node, absence))
     }
 
     fn check(&self) -> Pending<'_, View> {

@@ -5,11 +5,12 @@ use std::time::{Duration, Instant};
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::balancer::{Fleet, FleetSaved, View};
+use crate::balancer::{Absence, Fleet, FleetSaved, View};
 use crate::cluster::Connector;
 use crate::cluster::facts::glance_all;
 use crate::cluster::journal::NewRun;
 use crate::config::Settings;
+use crate::consent::{Consent, advice};
 use crate::engine::runtime::active_run::ActiveRun;
 use crate::engine::runtime::drain;
 use crate::engine::runtime::journal_writer::JournalWriter;
@@ -105,6 +106,12 @@ pub(crate) async fn test_drain(
         Some(name) => connector.node(name)?.name.clone(),
         None => first_drainable(&connector, settings, fleet.order(&nodes).await?).await?,
     };
+    let lasting = Consent::NONE.and_site(&settings.policy.accept);
+    if let Some(question) = drain::question_on_sessions(&fleet, &lasting, &node, Absence::Drain).await? {
+        return Err(Failure::refused(format!("{} Nothing was changed.", question.cause))
+            .hint(question.safer)
+            .hint(format!("Check another node. Or, to allow that, {}", advice::lasting_answer(question.risk))));
+    }
     agree(&node, &connector.cluster_name().await)?;
     let mut signals = Signals::listen()?;
     let before = fleet.check().await?;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 use super::platform;
-use crate::balancer::{Client, Fleet, Traffic, Trouble, by_user_and_host};
+use crate::balancer::{Absence, Client, Fleet, Traffic, Trouble, by_user_and_host};
 use crate::cluster::{ClusterError, Connector, Node, Session};
 use crate::config::Settings;
 use crate::consent::{Question, Risk, SiteQuestion, Subject};
@@ -119,10 +119,25 @@ pub(super) async fn obstacle_in_balancers(
     if !to_run {
         timeout(BALANCER_TIMEOUT, fleet.monitors()).await.ok()?.ok()?;
     }
-    match undrainable_node(connector, settings, plan).await {
-        None => read_only_sharer(&fleet, plan, nodes).await,
+    if let Some(finding) = undrainable_node(connector, settings, plan).await {
+        return Some(finding);
+    }
+    match read_only_sharer(&fleet, plan, nodes).await {
+        None => moved_sessions(&fleet, plan).await,
         found => found,
     }
+}
+
+/// The finding for open sessions that a balancer would move to another node during a roll.
+async fn moved_sessions(fleet: &Fleet, plan: &Plan) -> Option<Finding> {
+    let consent = plan.consent();
+    for node in &plan.nodes {
+        if let Some(question) = drain::question_on_sessions(fleet, &consent, node, Absence::Drain).await.ok()? {
+            let safer = if plan.wanted == Override::Rsu { "`--method shadow-table` needs no drain." } else { "" };
+            return Some(Finding::open(DRAIN_CHECK, question.safer(safer)));
+        }
+    }
+    None
 }
 
 /// The finding for the first node whose drain a balancer would refuse.

@@ -11,9 +11,10 @@ use super::process_list::{ProcessList, Unlisted};
 use super::read_only;
 use super::signals::Stop;
 use super::wait::Wait;
-use crate::balancer::{Emptied, Error, Fleet, FleetSaved, Progress, Role, Rules, Trouble, Watch};
+use crate::balancer::{Absence, Emptied, Error, Fleet, FleetSaved, Progress, Role, Rules, Trouble, Watch};
 use crate::cluster::{ClusterError, Connector, Members, Session};
 use crate::config::Settings;
+use crate::consent::{Consent, Question, SiteQuestion};
 use crate::event::Event;
 use crate::failure::sentence;
 use crate::plan::Policy;
@@ -30,6 +31,21 @@ pub(crate) async fn remember(run: &mut ActiveRun<'_>, node: &str, standby: Optio
         run.balancers_at_start = saved.of_whole_balancers();
     }
     Ok(FleetSaved { had_read_only: read_only::has_read_only(&run.connector, node).await == Some(true), ..saved })
+}
+
+/// The question that the turn of `node` raises if a balancer would move open sessions for it, unless it has its answer. A run asks
+/// again before each drain, because a balancer's master and services can change.
+pub(crate) async fn question_on_sessions(
+    fleet: &Fleet,
+    consent: &Consent,
+    node: &str,
+    absence: Absence,
+) -> Result<Option<Question>, Error> {
+    let question = |cause: String| Question::about_site(&SiteQuestion::SESSION_STATE, cause);
+    if consent.answers(&question(String::new())) {
+        return Ok(None);
+    }
+    Ok(fleet.moves_open_sessions(node, absence).await?.map(question))
 }
 
 /// Fails as a drain of `node` would now, with `standby` as in [`remember`]. Changes nothing.

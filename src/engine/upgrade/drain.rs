@@ -6,7 +6,8 @@ use serde_json::{Value, json};
 
 use super::runner::{AT_START_NOTE_KEY, Runner};
 use super::steps::StepNote;
-use crate::balancer::{FleetSaved, Trouble};
+use crate::balancer::{Absence, FleetSaved, Trouble};
+use crate::consent::advice;
 use crate::engine::runtime::drain;
 use crate::engine::runtime::signals::Stop;
 use crate::engine::runtime::wait::Wait;
@@ -30,6 +31,11 @@ impl Runner<'_> {
             return Ok(String::new());
         }
         let begun = Instant::now();
+        let consent = self.plan.accepted.clone().and_site(&self.settings.policy.accept);
+        let asked = drain::question_on_sessions(&self.run.fleet, &consent, name, Absence::Restart).await;
+        if let Some(question) = asked.map_err(|error| error.to_string())? {
+            return Err(format!("{} {}", question.cause, advice::ways_on(&question)));
+        }
         let mut saved = match self.snapshot(name).await? {
             Some(saved) => {
                 // An earlier attempt has drained the node. Check again that the other nodes can do without it.

@@ -8,11 +8,12 @@ use serde::Deserialize;
 
 use super::hosts::{Command, Hosts};
 use super::{Options, observe};
-use crate::balancer::{Fleet, Trouble};
+use crate::balancer::{Absence, Fleet, Trouble};
 use crate::cluster::facts::glance_all;
 use crate::cluster::journal::{Journal, RunRow};
 use crate::cluster::{ClusterError, Connector};
 use crate::config::Settings;
+use crate::consent::Consent;
 use crate::engine::open_run;
 use crate::engine::runtime::drain;
 use crate::engine::runtime::signals::Stop;
@@ -95,6 +96,7 @@ pub(super) async fn gather(
         out_of_service: balancers.out_of_service,
         last: balancers.last,
         undrainable: balancers.undrainable,
+        moves_sessions: balancers.moves_sessions,
         configured,
         host_trouble: host.trouble,
         host_names: host.names,
@@ -163,6 +165,7 @@ struct BalancerFacts {
     out_of_service: BTreeMap<String, Vec<String>>,
     last: Vec<String>,
     undrainable: BTreeMap<String, Undrainable>,
+    moves_sessions: BTreeMap<String, String>,
 }
 
 async fn balancers(
@@ -182,6 +185,15 @@ async fn balancers(
             }
         }
         Err(error) => facts.trouble.push(error.to_string()),
+    }
+    if facts.trouble.is_empty() {
+        let lasting = Consent::NONE.and_site(&settings.policy.accept);
+        for node in nodes.iter().map(|it| &it.node) {
+            match drain::question_on_sessions(fleet, &lasting, node, Absence::Restart).await {
+                Ok(question) => facts.moves_sessions.extend(question.map(|question| (node.clone(), question.cause))),
+                Err(error) => facts.trouble.push(error.to_string()),
+            }
+        }
     }
     // A node that is out, as in a run that is resumed, would make the others' drains look impossible.
     if facts.trouble.is_empty() && facts.out_of_service.is_empty() {

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::check_names::{Check, Subject};
 use super::gcache::TransferForecast;
 use super::{Protocols, Runs, SettingChange, Step, Surroundings, Target, Turn, checks, way_back};
-use crate::consent::{self, Consent, Question, Risk};
+use crate::consent::{self, Consent, Question, Risk, SiteQuestion};
 use crate::plan::check::Verdict;
 use crate::plan::facts::{NodeObservation, seen_nodes};
 use crate::run::Direction;
@@ -135,7 +135,10 @@ impl UpgradePlan {
     /// The question of a check that an answer may overrule.
     pub(crate) fn question_of(&self, check: &Check) -> Option<Question> {
         let risk = Risk::parse(&check.code).filter(|_| check.acceptable)?;
-        Some(Question::new(risk, &self.target.subject(), check.text.clone()))
+        Some(match risk {
+            Risk::SessionStateLost => Question::about_site(&SiteQuestion::SESSION_STATE, check.text.clone()),
+            _ => Question::new(risk, &self.target.subject(), check.text.clone()),
+        })
     }
 
     /// The questions of the checks that stand in the way.

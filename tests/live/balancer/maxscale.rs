@@ -140,7 +140,7 @@ async fn maxscale_lets_every_node_go() -> Result<(), galera_schema::sandbox::Err
             let config = config.clone();
             let run = tokio::task::spawn_blocking(move || {
                 let roll = format!("alter table {DATABASE}.orders force");
-                schema_with(&config, &["apply", "--yes", "--method", "rsu", "-e", &roll])
+                schema_with(&config, &["apply", "--yes", "--method", "rsu", "--accept=session-state-lost", "-e", &roll])
             });
             if restarts {
                 tokio::time::sleep(Duration::from_millis(1500)).await;

@@ -4,6 +4,9 @@ mod dns;
 mod haproxy;
 mod load;
 mod maxscale;
+#[allow(dead_code, reason = "the tests of the driver use the rest")]
+#[path = "../../balancer/maxscale_server.rs"]
+mod maxscale_server;
 mod proxysql;
 #[allow(dead_code, reason = "the tests of the driver use the rest")]
 #[path = "../../balancer/proxysql_server.rs"]

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use galera_schema::sandbox::{Error, Sandbox};
 
+use super::maxscale_server::StandIn;
 use super::proxysql_server::{Group, Server, State, rows};
 use crate::folders::assert_says;
 use crate::resume::Running;
@@ -12,7 +13,7 @@ use crate::support::{POLICY, Test, schema_with};
 use crate::upgrade::Site;
 
 pub fn tests() -> Vec<Test> {
-    vec![test!(Full, a_run_leaves_proxysql_as_it_found_it)]
+    vec![test!(Full, a_run_leaves_proxysql_as_it_found_it), test!(Full, maxscales_master_moves_only_with_an_answer)]
 }
 
 const RESTART: [&str; 6] = ["upgrade", "run", "--yes", "--restart", "--only", "n1"];
@@ -76,5 +77,43 @@ async fn a_run_leaves_proxysql_as_it_found_it() -> Result<(), Error> {
         state.memory.pop();
         state.publish();
     }
+    Ok(())
+}
+
+async fn maxscales_master_moves_only_with_an_answer() -> Result<(), Error> {
+    const ANSWER: &str = "--accept=session-state-lost@site";
+    let (site, maxscale) = (site("maxscale-asks").await?, StandIn::start());
+    maxscale.state().servers.iter_mut().for_each(|server| server.connections = 0);
+    let balancer =
+        format!("kind = 'maxscale'\naddress = 'http://127.0.0.1:{}'\npassword_command = 'echo mariadb'", maxscale.port);
+    let policy = format!("{POLICY}max_stall = '1ms'");
+    let config = behind(&site.sandbox, &balancer, &policy);
+    let has_moved = || std::mem::take(&mut maxscale.state().log).iter().any(|line| line.contains("\"priority\":-1"));
+    let roll = ["apply", "--yes", "--method=rsu", "-e", "ALTER TABLE d.t FORCE"];
+
+    for command in [&roll[..], &RESTART] {
+        assert_says(&schema_with(&config, command).expect_code(3), &["LAST_INSERT_ID()", "session-state-lost@site"]);
+    }
+    let index = ["--yes", "-e", "CREATE INDEX by_n ON d.t (n)"];
+    assert_says(&schema_with(&config, &[&["apply"], &index[..]].concat()).expect_code(0), &["so the table is copied"]);
+    assert_eq!(maxscale.state().log, [""; 0], "the copy has drained a node");
+
+    // A layout that moves no session asks nothing, until somebody changes it in the middle of the roll.
+    maxscale.state().routes_connections = true;
+    let mut run = Running::in_step(&config, &roll);
+    assert!(run.until("drained", 1));
+    maxscale.state().routes_connections = false;
+    run.let_go();
+    let (code, reason) = run.end_with_reason();
+    assert!(code == 6 && reason.contains("session-state-lost") && !has_moved(), "{reason}");
+    schema_with(&config, &["resume", ANSWER]).expect_code(0);
+    assert!(has_moved());
+
+    schema_with(&config, &[&RESTART[..], &[ANSWER]].concat()).expect_code(0);
+    assert!(has_moved());
+    let config = behind(&site.sandbox, &balancer, &policy.replace("accept = [", "accept = ['session-state-lost', "));
+    let plan = schema_with(&config, &["plan", "--format=json", "-e", "ALTER TABLE d.t FORCE"]).expect_code(0);
+    assert!(plan.stdout.contains("\"RSU\"") && !plan.stdout.contains("SHADOW-TABLE"), "{}", plan.stdout);
+    schema_with(&config, &["upgrade", "plan", "--restart"]).expect_code(0);
     Ok(())
 }

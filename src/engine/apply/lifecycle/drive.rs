@@ -13,13 +13,14 @@ use crate::engine::apply::context::{Context, answer_for_error};
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::safeguard::gtid::Reserved;
 use crate::engine::apply::sender::binlog;
+use crate::engine::apply::step::turn;
 use crate::engine::runtime::journal_writer::JournalError;
 use crate::engine::runtime::signals::{Signals, Stop};
 use crate::event::Event;
 use crate::plan::{Method, Plan};
 use crate::run::{
-    Action, Answer, Command, Effect, Ending, Fault, FaultKind, FollowUp, Input, Intent, Machine, OnSignal, Outcome,
-    State, WayOn,
+    Action, Answer, Command, Effect, Ending, Fault, FaultKind, FollowUp, Goal, Input, Intent, Machine, OnSignal,
+    Outcome, State, WayOn,
 };
 
 /// Runs the state machine to its end. Returns the ending, and the node at which the first fault occurred.
@@ -194,7 +195,13 @@ async fn prepare(executor: &mut Executor<'_>, state: &State, action: &Action) ->
     let is_of_trigger =
         || cx.plan.statements_of(state.pass).iter().any(|statement| statement.effect.kind.is_of_trigger());
     match *action {
-        Action::Drain { node } => turns.save_balancer_state(cx, node).await.map_err(Answer::Failed),
+        Action::Drain { node } => {
+            // A rollback must end, and takes only nodes whose drain was allowed before.
+            if state.goal == Goal::Forward {
+                turn::ask_about_sessions(cx, node).await.map_err(Answer::Failed)?;
+            }
+            turns.save_balancer_state(cx, node).await.map_err(Answer::Failed)
+        }
         Action::HandBack { node } => turns.save_standby_state(cx, node).await.map_err(Answer::Failed),
         Action::Begin { direction, .. } => binlog::reserve(cx, state.pass, direction).await.map_err(answer_for_error),
         Action::Toi { direction } if is_of_trigger() => {

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use super::incompatible_rows::RowChecks;
 use super::rejoin::{Rejoin, SELF_REJOIN_TIMEOUT};
-use crate::balancer::{Emptied, Error, FleetSaved, Trouble};
+use crate::balancer::{Absence, Emptied, Error, FleetSaved, Trouble};
 use crate::cluster::ClusterError;
 use crate::consent::{Question, Risk, Subject};
 use crate::engine::apply::context::timings::Timings;
@@ -52,13 +52,7 @@ impl Turns {
         let name = cx.nodes.name(node);
         if let Entry::Vacant(entry) = self.out.entry(name.clone()) {
             let captured = drain::remember(&mut cx.run, &name, cx.plan.read_only_standby_of(&name)).await;
-            let saved = captured.map_err(|error| {
-                let kind = match error.trouble {
-                    Trouble::Unreachable | Trouble::Forbidden => FaultKind::Unobservable,
-                    _ => FaultKind::Refused,
-                };
-                Fault { kind, ..balancer_fault(&cx.run.reporter, error) }
-            })?;
+            let saved = captured.map_err(|error| fault_before_drain(&cx.run.reporter, error))?;
             entry.insert(saved);
         }
         Ok(())
@@ -338,6 +332,24 @@ impl Turns {
         })
         .await
     }
+}
+
+/// Stops the run before a drain for which a balancer would move open sessions, unless that has its answer.
+pub(crate) async fn ask_about_sessions(cx: &Context<'_>, node: usize) -> Result<(), Fault> {
+    match drain::question_on_sessions(&cx.run.fleet, &cx.consent(), &cx.nodes.name(node), Absence::Drain).await {
+        Ok(None) => Ok(()),
+        Ok(Some(question)) => Err(Fault { way_on: WayOn::Resume, ..Fault::asking(question) }),
+        Err(error) => Err(fault_before_drain(&cx.run.reporter, error)),
+    }
+}
+
+/// Like [`balancer_fault`], while nothing was changed in the balancers.
+fn fault_before_drain(reporter: &Reporter<'_>, error: Error) -> Fault {
+    let kind = match error.trouble {
+        Trouble::Unreachable | Trouble::Forbidden => FaultKind::Unobservable,
+        _ => FaultKind::Refused,
+    };
+    Fault { kind, ..balancer_fault(reporter, error) }
 }
 
 /// Turns a balancer's error into a fault, and reports its advice as hints.
