@@ -180,9 +180,9 @@ async fn a_reviewed_drop_deploys_without_an_option() -> Result<(), Error> {
     folder.write(("V2__drop.sql", &format!("{ANSWER}{first}{ANSWER}{second}")));
     assert_says(&in_shop(&sandbox, &["plan", folder.path()]).expect_code(0), &["unread since release 41"]);
     let deployed = folder.apply(&sandbox, &[]).expect_code(0).stderr;
-assert_eq!(columns(&sandbox, "shop", "t").await?, "id*");
-let last = Regex::new("[0-9]{8}-[0-9]{6}-[0-9a-f]{6}").unwrap().find(&deployed).unwrap().as_str();
-assert_says(&schema(&sandbox, &["history", last]).expect_code(0), &["unread since release 41"]);
+    assert_eq!(columns(&sandbox, "shop", "t").await?, "id*");
+    let last = Regex::new("[0-9]{8}-[0-9]{6}-[0-9a-f]{6}").unwrap().find(&deployed).unwrap().as_str();
+    assert_says(&schema(&sandbox, &["history", last]).expect_code(0), &["unread since release 41"]);
     folder.write(("V2__drop.sql", &format!("{first}{second}")));
     assert_says(&folder.apply(&sandbox, &[]).expect_code(0), &["Nothing is pending."]);
     Ok(())
