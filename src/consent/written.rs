@@ -125,6 +125,7 @@ impl AnswerReader {
 
 /// Whether a comment stands on the line of the statement before it, and not on that of the next one.
 fn trails_a_statement(text: &str, gap: &Range<usize>, comment: &Range<usize>) -> bool {
-    let follows_one = gap.start > 0 && !text.as_bytes()[gap.start - 1..comment.start].contains(&b'\n');
+    let follows_one = !matches!(text.get(..gap.start), Some("" | "\u{feff}"))
+        && !text.as_bytes()[gap.start - 1..comment.start].contains(&b'\n');
     follows_one && (gap.end == text.len() || text[comment.start..gap.end].contains('\n'))
 }

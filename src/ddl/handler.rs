@@ -17,6 +17,11 @@ use crate::sql::quote_text;
 /// The named lock that a client takes when its cached statement is stale. A run then has the node's procedures loaded anew.
 pub(crate) const STALE_CLIENT_LOCK: &str = "galera_schema_stale";
 
+/// Stands before a trigger's INSERT into a table that may be empty. Under a dump's header, InnoDB would begin a bulk insert there. A later
+/// duplicate key, also an ignored one, then rolls the client's transaction back on its own node alone (seen on 10.11.19). An UPDATE or
+/// DELETE of that table right after the INSERT prevents that too.
+pub(crate) const NO_BULK_INSERT: &str = "SET STATEMENT unique_checks = 1";
+
 /// A handler's declaration, as SQL. Where a field holds statements, each ends in a semicolon.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Handler<'a> {

@@ -196,6 +196,17 @@ mod tests {
     }
 
     #[test]
+    fn an_answer_counts_in_files_as_people_save_them() {
+        for head in ["\u{feff}-- ", "--liquibase formatted sql\r\n--changeset a:1\r\n--", "-- +goose Up\r\n  # "] {
+            assert_eq!(
+                said(&format!("{head}schema: accept[data-loss] it's unread\r\nDROP TABLE t;\r\n")),
+                [""; 0],
+                "{head}"
+            );
+        }
+    }
+
+    #[test]
     fn an_answer_that_does_not_count_is_named() {
         for (sql, why) in [
             ("-- schema: accept[data-loss]\nDROP TABLE t;", "gives no reason"),

@@ -54,6 +54,7 @@ pub(crate) use self::system::other_system_in_path;
 use self::template::Template;
 pub use self::text::{Changeset, FileId, Run, Runs, Text};
 pub use self::variants::replaced;
+use crate::consent::Directive;
 use crate::sql::{self, Dialect};
 pub use history_system::Shown;
 pub(crate) use history_system::other_system_per_file;
@@ -159,6 +160,13 @@ impl<'a> Migration<'a> {
         let template = if is_as_written { template::read(text, dialect) } else { Template::default() };
         let mut code =
             layout::plain_sql(text, &layout.cuts, &[&comments[..], &template.hidden, &layout.ignored].concat());
+        // A server would not take `--schema: accept[..]` for a comment, but Liquibase's users write all marks so.
+        for line in comments.iter().filter(|line| Directive::of_answer(&text[(*line).clone()]).is_some()) {
+            let is_hidden = template.hidden.iter().chain(&layout.ignored).any(|hidden| hidden.contains(&line.start));
+            if !is_hidden {
+                code.to_mut().replace_range(line.clone(), &text[line.clone()].replacen("--", "# ", 1));
+            }
+        }
         let scene = Scene { text, code: &code, dialect, framework, layout: &layout, values: &reading.values };
         let mut placeholders = if has_placeholders { scene.placeholders() } else { Placeholders::default() };
         placeholders

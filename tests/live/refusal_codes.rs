@@ -123,7 +123,7 @@ const CASES: &[(&str, Given, &str, Way)] = &[
     ("rows-counter",
         Applied("ALTER TABLE counted MODIFY id BIGINT AUTO_INCREMENT", "INSERT INTO counted VALUES (5e9); DELETE FROM counted"),
         "revert", Repair("ALTER TABLE counted AUTO_INCREMENT = 1")),
-    ("rows-altered", Applied("ALTER TABLE t MODIFY a DECIMAL(12, 2)", "UPDATE t SET a = 1.5"), "revert",
+    ("values-change", Applied("ALTER TABLE t MODIFY a DECIMAL(12, 2)", "UPDATE t SET a = 1.5"), "revert",
         Repair("UPDATE t SET a = 2")),
 ];
 

@@ -21,6 +21,8 @@ use crate::support::{POLICY, Ran, Test, program, schema, schema_with, shared, un
 pub fn tests() -> Vec<Test> {
     vec![
         test!(Quick, a_dumps_header_begins_no_bulk_insert),
+        test!(Full, our_triggers_begin_no_bulk_insert_for_a_client),
+        test!(Full, a_procedure_may_read_an_aria_table),
         test!(Quick, a_lost_abort_commits_no_part_of_a_transaction),
         test!(Full, a_recount_waits_for_the_rows_that_it_reads),
         test!(Full, an_archive_deletes_by_the_clock_of_its_copy),
@@ -71,6 +73,47 @@ async fn a_dumps_header_begins_no_bulk_insert() -> Result<(), Error> {
     sandbox.nodes()[0].execute("DELETE FROM transactions.role").await?;
     schema(&sandbox, &["resume", "--yes"]).expect_code(0);
     assert_eq!(rows().await?, "4");
+    Ok(())
+}
+
+async fn our_triggers_begin_no_bulk_insert_for_a_client() -> Result<(), Error> {
+    const TABLES: &str = "CREATE TABLE unused (id INT PRIMARY KEY); CREATE TABLE t (id INT PRIMARY KEY, a INT); \
+        INSERT INTO t SELECT seq, seq FROM seq_1_to_3000; ANALYZE TABLE t";
+    let sandbox = shared().await;
+    let load = async |table: &str, count: &str| {
+        let dump = format!(
+            "SET foreign_key_checks = 0, unique_checks = 0; BEGIN; INSERT INTO {table} (id) VALUES (0); INSERT IGNORE INTO t (id) VALUES (1); COMMIT"
+        );
+        sandbox.nodes()[0].execute_in(DATABASE, &dump).await?;
+        assert_eq!(value(&sandbox, &format!("SELECT COUNT(*) FROM {DATABASE}.{table}")).await?, count, "{table}");
+        assert_same_rows(&sandbox, &format!("{DATABASE}.{table}")).await;
+        Ok::<_, Error>(())
+    };
+    loaded(&sandbox, DATABASE, TABLES).await;
+    let kept = ["--method", "shadow-table", "--keep-old", "1h"];
+    schema(&sandbox, &[&apply("ALTER TABLE unused FORCE")[..], &kept].concat()).expect_code(0);
+    load("unused", "1").await?;
+
+    // The first write under a watch must meet an empty table of written keys.
+    sandbox.nodes()[0].execute("DROP TABLE IF EXISTS galera_schema.written_key").await?;
+    let (config, fill) =
+        (config(&sandbox, CHUNKS), apply("ALTER TABLE t ADD b INT; UPDATE t SET b = a; ALTER TABLE t DROP a"));
+    let run = after(Running::in_step(config.path(), &fill), "rows_finished", 1).await;
+    run.signal(Signal::SIGTERM);
+    assert_eq!(run.end(), 6);
+    load("t", "3001").await?;
+    assert_ne!(value(&sandbox, "SELECT COUNT(*) FROM galera_schema.written_key").await?, "0");
+    schema_with(config.path(), &["resume", "--yes"]).expect_code(0);
+    Ok(())
+}
+
+async fn a_procedure_may_read_an_aria_table() -> Result<(), Error> {
+    const TABLES: &str = "CREATE TABLE t (id INT PRIMARY KEY, a INT); INSERT INTO t VALUES (1, 0); \
+        CREATE PROCEDURE p() UPDATE t SET a = a + 1 + (SELECT COUNT(*) FROM mysql.db WHERE db = '')";
+    let sandbox = shared().await;
+    loaded(&sandbox, DATABASE, TABLES).await;
+    schema(&sandbox, &apply("CALL p()")).expect_code(0);
+    assert_eq!(value(&sandbox, "SELECT a FROM transactions.t").await?, "1");
     Ok(())
 }
 

@@ -20,7 +20,13 @@ const ROLLBACK_SQL: &str = "ROLLBACK; SET SESSION autocommit = 1";
 /// One request that runs the program's own statements `last`, commits, and runs `read_back`. An abort can still be lost just before
 /// the COMMIT, which then commits nothing. `read_back` must show that. Errors go through [`lost_abort_as_conflict`].
 pub(crate) fn commit_sql(last: &str, read_back: &str) -> String {
-    format!("{last}; {RELEASE_SQL}; {COMMIT_SQL}; {read_back}")
+    commit_without_savepoint_sql(&format!("{last}; {RELEASE_SQL}"), read_back)
+}
+
+/// The same after a procedure, which may have committed the savepoint away. No new one can be set once it has read an Aria table. So
+/// `last` must show an abort.
+pub(crate) fn commit_without_savepoint_sql(last: &str, read_back: &str) -> String {
+    format!("{last}; {COMMIT_SQL}; {read_back}")
 }
 
 /// Turns the error of a missing savepoint into the error 1213 that the server has left out.
@@ -34,11 +40,6 @@ pub(crate) fn lost_abort_as_conflict(mut error: ClusterError) -> ClusterError {
 }
 
 impl Session {
-    /// Sets the savepoint again, after a statement that may have committed. Something else must show an abort before this point.
-    pub(crate) async fn renew_savepoint(&mut self) -> Result<(), ClusterError> {
-        self.query("SAVEPOINT galera_schema").await.map(drop)
-    }
-
     /// Commits a transaction that [`BEGIN_SQL`] has opened. After an error the caller must roll back, or close the session.
     pub(crate) async fn commit(&mut self, limit: Duration) -> Result<(), ClusterError> {
         // An abort between two requests is reported.

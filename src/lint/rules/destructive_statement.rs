@@ -178,7 +178,10 @@ mod tests {
 
     #[test]
     fn an_uninstall_script_is_meant_to_drop() {
-        let count = |path| crate::lint::lint(path, "DROP TABLE t", &Default::default(), &Default::default()).len();
+        let count = |path| {
+            let found = lint(path, "DROP TABLE t", &Context::default(), &Settings::default());
+            found.iter().filter(|finding| finding.rule == super::RULE.id).count()
+        };
         assert_eq!(["db/drop/shop.sql", "uninstall.sql", "drop/0002_t.sql", "drop.sql"].map(count), [0, 0, 1, 1]);
     }
 

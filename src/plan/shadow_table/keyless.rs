@@ -171,7 +171,7 @@ impl Keyless {
         let find =
             format!("SET {NEW_KEY_VARIABLE} = (SELECT {counter} {} LIMIT 1 FOR UPDATE);", equal_to("OLD", shadow));
         let found = format!("{counter} = {NEW_KEY_VARIABLE}");
-        let insert = sql.write_with_lenient_retry(values, in_zone, &sql.insert_row("INSERT", "NEW"));
+        let insert = sql.insert_new_row(values, in_zone);
         // The server fires the trigger also for a row that it has left as it was, so only the counts show what happened.
         let update = format!(
             "IF {} > {} THEN {find} {} ELSEIF {} < {} THEN {insert} END IF;",

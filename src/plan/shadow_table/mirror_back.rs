@@ -3,7 +3,7 @@
 
 use super::ShadowTable;
 use super::row_sql::{FITS_VARIABLE, RowSql, SOURCE_ALIAS};
-use crate::ddl::handler::Handler;
+use crate::ddl::handler::{Handler, NO_BULK_INSERT};
 use crate::ddl::model::{BaseType, Column, Table};
 use crate::ddl::rewrite::safe_conversions::{conversion, is_bytes, is_text, stored};
 use crate::ddl::{Fit, fit};
@@ -39,7 +39,7 @@ impl RowSql<'_> {
         );
         // A revert removes the table `unfit` before it swaps. From then on a write that does not fit must fail, or it would be lost.
         let count = format!(
-            "BEGIN {} INSERT INTO {} VALUES (); END;",
+            "BEGIN {} {NO_BULK_INSERT} FOR INSERT INTO {} VALUES (); END;",
             Handler::FailInstead { code: server_error::NO_SUCH_TABLE, signal: &fail },
             quote_name(&unfit.table)
         );
@@ -57,13 +57,7 @@ impl RowSql<'_> {
         let delete = format!("{in_zone}{};", self.delete_row());
         let update = format!("{} {check}", self.update_kept_row(values, in_zone));
         Ok([
-            body(
-                format!(
-                    "{} {check}",
-                    self.write_with_lenient_retry(values, in_zone, &self.insert_row("INSERT", "NEW"))
-                ),
-                "",
-            ),
+            body(format!("{} {check}", self.insert_new_row(values, in_zone)), ""),
             // A stale row would still follow its old parent's cascades, so it is removed.
             body(
                 format!("IF {is_untouched} THEN SET {FITS_VARIABLE} = TRUE; ELSE {update} END IF;"),

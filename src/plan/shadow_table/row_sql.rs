@@ -2,7 +2,7 @@
 
 use super::range_proof::RangeProof;
 use super::row_key::{RowKey, Ties, index_lookup_value};
-use crate::ddl::handler::Handler;
+use crate::ddl::handler::{Handler, NO_BULK_INSERT};
 use crate::ddl::is_computed_in_zone;
 use crate::ddl::model::{BaseType, Column, ColumnDefault, Table};
 use crate::ddl::rewrite::safe_conversions::{conversion, is_bytes, is_text, stored};
@@ -203,17 +203,28 @@ impl<'t> RowSql<'t> {
         if !needs_lenient_retry(values) {
             return format!("{in_zone}{write};");
         }
-        let zone = in_zone.strip_prefix("SET STATEMENT").map_or_else(|| " FOR ".to_owned(), |zone| format!(",{zone}"));
+
         let check = self.exact_row_from_clause(values).map_or_else(String::new, |row| {
             format!(
                 "{in_zone}SELECT COUNT(*) INTO {FITS_VARIABLE} {row}; IF NOT {FITS_VARIABLE} THEN RESIGNAL; END IF; "
             )
         });
         let pass_on = Handler::PassOn { conditions: "SQLSTATE '23000', 1146, 1205" };
-        let (assignment, then) =
-            (&format!("{FITS_VARIABLE} = FALSE"), format!("{NON_STRICT_PREFIX}{zone}{write}; {check}"));
+        let (assignment, then) = (
+            &format!("{FITS_VARIABLE} = FALSE"),
+            format!("{}{write}; {check}", with_settings(NON_STRICT_PREFIX, in_zone)),
+        );
         let retry = Handler::AnyError { assignment, then: then.trim_end() };
         format!("BEGIN DECLARE {FITS_VARIABLE} BOOL; {pass_on} {retry} {in_zone}{write}; END;")
+    }
+
+    /// Mirrors an INSERT. The shadow table may be empty.
+    pub(super) fn insert_new_row(&self, values: Values<'_>, in_zone: &str) -> String {
+        self.write_with_lenient_retry(
+            values,
+            &with_settings(NO_BULK_INSERT, in_zone),
+            &self.insert_row("INSERT", "NEW"),
+        )
     }
 
     /// The statements of the triggers after INSERT, UPDATE and DELETE. `in_zone` makes one convert in the migration's time zone.
@@ -234,12 +245,17 @@ impl<'t> RowSql<'t> {
             self.write_with_lenient_retry(values, in_zone, &self.update_row(|_| true))
         );
         [
-            self.write_with_lenient_retry(values, in_zone, &self.insert_row("INSERT", "NEW")),
+            self.insert_new_row(values, in_zone),
             // The probe comes first: on a kept table this trigger still fires after the swap, when the table has other columns.
             format!("{}; IF NOT {is_untouched} THEN {before_update}; {update}; END IF;", self.shadow_exists_probe()),
             format!("{in_zone}{old_row}; {in_zone}{};", self.delete_row()),
         ]
     }
+}
+
+/// One `SET STATEMENT .. FOR ` with the settings of `first` and of `second`, which may be empty.
+fn with_settings(first: &str, second: &str) -> String {
+    second.strip_prefix("SET STATEMENT").map_or_else(|| format!("{first} FOR "), |more| format!("{first},{more}"))
 }
 
 /// Whether strict mode can reject a row because of something that does not change: a zero date, or an expression that

@@ -2,7 +2,7 @@
 
 use super::replay::changed_condition;
 use super::wanted::{Replayed, Writes};
-use crate::ddl::handler::Handler;
+use crate::ddl::handler::{Handler, NO_BULK_INSERT};
 use crate::dml::Chunks;
 use crate::plan::facts::TableName;
 use crate::plan::method::temporary_names::wait_at_streaming_gate;
@@ -76,7 +76,9 @@ impl RecordTable<'_> {
     /// `key` selects the literals of a row's key. It is empty where the row is unknown.
     fn insert(self, kind: WatchRecord, key: &str) -> String {
         let (home, tag) = (quote_name(self.home), kind.tag(self.watch));
-        format!("INSERT INTO {home}.{WRITTEN_KEYS_TABLE} (watch, row_key) VALUES ('{tag}', JSON_ARRAY({key}));")
+        format!(
+            "{NO_BULK_INSERT} FOR INSERT INTO {home}.{WRITTEN_KEYS_TABLE} (watch, row_key) VALUES ('{tag}', JSON_ARRAY({key}));"
+        )
     }
 
     /// The statement by which the trigger for `event` records a write.

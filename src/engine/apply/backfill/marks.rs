@@ -3,10 +3,11 @@
 use std::time::{Duration, Instant};
 
 use super::{OWN_WRITE_TIMEOUT, check_wsrep_on};
-use crate::cluster::transaction::{commit_sql, lost_abort_as_conflict};
+use crate::cluster::transaction::{commit_sql, commit_without_savepoint_sql, lost_abort_as_conflict};
 use crate::cluster::{ClusterError, Rows, Session};
 use crate::engine::apply::context::Context;
 use crate::engine::apply::context::fence::Fence;
+use crate::plan::PlannedStatement;
 use crate::server_error;
 use crate::sql::hex_text;
 
@@ -55,6 +56,8 @@ pub(super) struct Marks {
     table: String,
     run: String,
     unit: usize,
+    /// The transaction calls a procedure. If that commits unforeseen, it must not run again; an abort takes the new mark along.
+    calls_routine: bool,
 }
 
 fn json(key: Option<&[String]>) -> String {
@@ -64,7 +67,18 @@ fn json(key: Option<&[String]>) -> String {
 impl Marks {
     /// Creates the table of marks if it is missing. `unit` is the index of the transaction's first statement.
     pub(super) async fn of(cx: &mut Context<'_>, unit: usize) -> Result<Self, ClusterError> {
-        Ok(Self { table: cx.ensure_helper_table("change_mark", COLUMNS).await?, run: hex_text(cx.run.id()), unit })
+        Ok(Self {
+            table: cx.ensure_helper_table("change_mark", COLUMNS).await?,
+            run: hex_text(cx.run.id()),
+            unit,
+            calls_routine: false,
+        })
+    }
+
+    /// The same marks, for a transaction of these statements.
+    pub(super) fn for_statements(&self, statements: &[&PlannedStatement]) -> Self {
+        let calls_routine = statements.iter().filter_map(|it| it.rows()).any(|rows| rows.routine.is_some());
+        Self { table: self.table.clone(), run: self.run.clone(), unit: self.unit, calls_routine }
     }
 
     /// Reads the progress mark, after waiting for all writes that the cluster has committed.
@@ -74,7 +88,7 @@ impl Marks {
     }
 
     fn query(&self) -> String {
-        let Self { table, run, unit } = self;
+        let Self { table, run, unit, .. } = self;
         format!("SELECT done, upto, last, began, changed FROM {table} WHERE run = {run} AND unit = {unit} LIMIT 1")
     }
 
@@ -101,7 +115,7 @@ impl Marks {
     }
 
     pub(super) fn begin_sql(&self, last: Option<&[String]>) -> String {
-        let (Self { table, run, unit }, last) = (self, json(last));
+        let (Self { table, run, unit, .. }, last) = (self, json(last));
         format!(
             "INSERT INTO {table} (run, unit, done, last, began, changed) \
              VALUES ({run}, {unit}, 0, {last}, UNIX_TIMESTAMP(NOW(6)), 0)"
@@ -135,7 +149,7 @@ impl Marks {
 
     /// Measures a commit: the quicker of two. Each pads the JSON of the last key, or trims it, so that a row changes.
     pub(super) async fn time_commit(&self, session: &mut Session) -> Result<Duration, ClusterError> {
-        let (Self { table, run, unit }, mut quickest) = (self, Duration::MAX);
+        let (Self { table, run, unit, .. }, mut quickest) = (self, Duration::MAX);
         for last in ["CONCAT(last, ' ')", "RTRIM(last)"] {
             let began = Instant::now();
             let sql = format!("UPDATE {table} SET last = {last} WHERE run = {run} AND unit = {unit}");
@@ -157,6 +171,7 @@ impl Marks {
     ) -> Result<(), ClusterError> {
         const GUARD: &str = "IF ROW_COUNT() <> 1 OR @@SESSION.wsrep_on = 0 THEN SIGNAL SQLSTATE '45000'; END IF";
         fence.check().await?;
+        let commit_sql = if self.calls_routine { commit_without_savepoint_sql } else { commit_sql };
         let sql = commit_sql(&format!("{}; {GUARD}", self.advance_sql(from, to, rows, done)), &self.query());
         let sets = match session.query_all_within(&sql, OWN_WRITE_TIMEOUT).await {
             Err(error) if error.code() == Some(server_error::SIGNAL_EXCEPTION) => {
@@ -172,7 +187,7 @@ impl Marks {
     }
 
     fn advance_sql(&self, from: Option<&[String]>, to: Option<&[String]>, rows: u64, done: bool) -> String {
-        let (Self { table, run, unit }, from, to, done) = (self, json(from), json(to), u8::from(done));
+        let (Self { table, run, unit, .. }, from, to, done) = (self, json(from), json(to), u8::from(done));
         format!(
             "UPDATE {table} SET upto = {to}, done = {done}, changed = changed + {rows} WHERE run = {run} AND unit = {unit} AND \
              upto <=> {from} AND done = 0"

@@ -416,11 +416,8 @@ async fn send_transaction(
         // The migration's own COMMIT comes between this statement and the next.
         open.row_count = 0;
     }
-    if statements.iter().filter_map(|it| it.rows()).any(|rows| rows.routine.is_some()) {
-        // A procedure that has committed unforeseen must not run again. An abort has taken the new mark along.
-        open.session.renew_savepoint().await?;
-    }
     open.save(cx).await?;
+    let marks = marks.for_statements(&statements);
     marks.commit(&cx.watcher.fence, &mut open.session, (upto.as_deref(), None), count.changed, true).await?;
     Ok(Ok(count))
 }

@@ -73,7 +73,9 @@ pub(super) async fn run(
         output::note(CONFINED);
     }
     let forecast = dry_run.end(code, ended, &endpoint)?;
-    let next = (code == 0 && !forecast.has_refusal()).then(|| terms.next(&forecast.questions(), &seen));
+    let asks_about_site = forecast.not_ready.as_ref().is_some_and(|failure| !failure.questions.is_empty());
+    let next =
+        (code == 0 && !forecast.has_refusal() && !asks_about_site).then(|| terms.next(&forecast.questions(), &seen));
     match args.format {
         Format::Human => output::print_folded(&printable(&page::page(&forecast, next.as_deref(), detail)))?,
         Format::Json => output::print_json(&json::json(&forecast, code, next.as_deref()))?,
