@@ -24,6 +24,16 @@ pub(crate) fn reads_clock(sql: &str, dialect: Dialect) -> bool {
 
 /// Whether the present time decides which rows a statement takes. A time that it only stores does not count.
 pub(crate) fn selects_by_clock(sql: &str, dialect: Dialect) -> bool {
+    has_clock(sql, dialect, true)
+}
+
+/// Whether a statement computes a value from the present time.
+pub(crate) fn stores_clock(sql: &str, dialect: Dialect) -> bool {
+    has_clock(sql, dialect, false)
+}
+
+/// Whether it reads the clock `in_condition`, or else outside of all conditions.
+fn has_clock(sql: &str, dialect: Dialect, in_condition: bool) -> bool {
     let sql = &*abridged(sql, dialect);
     let tokens = tokens(sql, dialect);
     let (mut is_in_condition, mut outer) = (false, Vec::new());
@@ -36,7 +46,7 @@ pub(crate) fn selects_by_clock(sql: &str, dialect: Dialect) -> bool {
             is_in_condition = true;
         } else if outer.is_empty() && token.is_any(sql, &["SET", "DUPLICATE", "UNION"]) {
             is_in_condition = false;
-        } else if is_in_condition && is_clock(sql, &tokens, at) {
+        } else if is_in_condition == in_condition && is_clock(sql, &tokens, at) {
             return true;
         }
     }

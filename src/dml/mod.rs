@@ -42,7 +42,7 @@ pub use clauses::Head;
 pub(crate) use clauses::{
     Clauses, condition_place, ident, tables_in, updated_columns, without_limit, written_rows_query,
 };
-pub(crate) use clock::{reads_clock, selects_by_clock, timestamp_setting, with_sysdate_as_now};
+pub(crate) use clock::{reads_clock, selects_by_clock, stores_clock, timestamp_setting, with_sysdate_as_now};
 pub use depth::STACK_BYTES;
 pub(crate) use fails_alike::rows_that_may_fail;
 pub use grouped_joins::GroupedJoin;

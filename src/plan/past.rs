@@ -18,6 +18,7 @@ use super::watch::wanted::{Purpose, WantedWatch};
 use super::{Analysis, EarlierFill, Gap, NewNames, PartOf, Replay};
 use crate::ddl::model::{Catalog, ForeignKey, Object, Table};
 use crate::ddl::{ServerProfile, parse};
+use crate::plan::backfill::OWN_CLOCK_TEXT;
 use crate::sql::{Dialect, Position, dialect_after, quote_name, tokens};
 use crate::usage::Program;
 
@@ -104,6 +105,8 @@ pub(crate) struct Concerns {
     pub(crate) copies_by_clock: bool,
     /// It removes rows of such a copy by their age, and so needs this [time of that copy](Sent::clock).
     pub(crate) clock_of_copy: Option<u64>,
+    /// Why it cannot have that time, although it needs it.
+    pub(crate) own_clock: Option<&'static str>,
 }
 
 pub(crate) struct RemovedSource {
@@ -183,6 +186,7 @@ impl Past<'_> {
             made,
             copies_by_clock: next.kind != SentKind::Query && history.copies_by_clock(index),
             clock_of_copy: self.clock_of_copy(history, index),
+            own_clock: history.own_clock.contains(&index).then_some(OWN_CLOCK_TEXT),
             restores_indexes: closed_gaps(analyses)
                 .filter(|it| it.foreign_key.is_none())
                 .map(|it| it.name.to_owned())

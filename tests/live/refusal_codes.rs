@@ -1,5 +1,5 @@
-//! Each code of a refusal leads on. Its `Next:` line is pasted, shows the reason and changes nothing. After the step that a
-//! person must take, the plan passes.
+//! Each code of a refusal leads on. The plan shows it, and nothing changes. After the step that a person must take, the plan
+//! passes.
 
 use std::collections::BTreeSet;
 
@@ -158,7 +158,8 @@ async fn each_leads_on() -> Result<(), Error> {
         };
         let before = contents(&sandbox).await?;
         let refused = schema_with(config.path(), &arguments(options, sql)).expect_code(3);
-        assert_says(&refused.follow_next().expect_code(3), &[&format!("[{code}]")]);
+        let explained = schema_with(config.path(), &[&arguments(options, sql)[..], &["--dry-run", "-v"]].concat());
+        assert_says(&explained.expect_code(3), &[&format!("[{code}]")]);
         assert_eq!(contents(&sandbox).await?, before, "{code}");
 
         let (config, mut arguments) = match way {

@@ -76,8 +76,13 @@ impl<'a> StatementName<'a> {
         Self { id: statement_id(database, sql, dialect), sql, answers }
     }
 
+    /// The same text may meet another table the second time, so a repetition has an id of its own.
     pub(super) fn of(change: &'a Change, database: &str) -> Self {
-        Self::new(database, &change.sql, change.dialect, &change.answers)
+        let first = Self::new(database, &change.sql, change.dialect, &change.answers);
+        match change.repetition {
+            0 => first,
+            later => Self { id: Subject::with_id(&first.id).on(&later).id().into_owned(), ..first },
+        }
     }
 
     pub(super) fn subject(&self) -> Subject<'_> {

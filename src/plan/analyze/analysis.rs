@@ -117,6 +117,8 @@ pub struct RowChangeFacts {
     pub seeds_ids: bool,
     /// The statement is CREATE TABLE .. SELECT, which fills the table in one transaction.
     pub filled: bool,
+    /// It overwrites rows by a later NOW() than that of their copy.
+    pub outruns_copy: bool,
     pub deletes: Option<Deletion>,
     /// The client writes that triggers must record or fence before this statement.
     pub watches: Vec<WantedWatch>,

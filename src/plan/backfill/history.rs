@@ -53,6 +53,8 @@ pub(crate) struct RowHistory {
     pub(in crate::plan) exposed: Vec<(Removed, usize)>,
     /// The numbers of each copy and later row change that must see the same time.
     pub(super) same_clock: Vec<(usize, usize)>,
+    /// The numbers of the later row changes that would need the time of a copy, and cannot have it.
+    pub(in crate::plan) own_clock: BTreeSet<usize>,
 }
 
 /// The tables and columns that a migration has made so far. A tool's next statement is planned alone, and gets them in this form.
@@ -114,6 +116,7 @@ impl RowHistory {
             made_before: NewNames::default(),
             exposed: Vec::new(),
             same_clock: Vec::new(),
+            own_clock: BTreeSet::new(),
         }
     }
 
@@ -192,7 +195,7 @@ impl RowHistory {
 
         let removed = self.overwritten_by(&new, catalog);
         self.note_exposures(&removed, Some(&new));
-        self.note_copies_by_clock(&removed, &new);
+        self.note_copies_by_clock(&removed, &new, analysis, catalog);
         let mut watches = self.watches_before_removal(analysis.index, &removed, Some(&new));
         watches.extend(self.watch_for_target(&new));
         watches.extend(self.fences_for_reliance(&new));

@@ -51,5 +51,6 @@ pub(crate) use history::OnlineShape;
 pub(super) use history::{Protection, RowHistory};
 pub(super) use locks::fence_locked_tables;
 pub(crate) use locks::locked_tables;
+pub(crate) use shared_clock::OWN_CLOCK_TEXT;
 pub(crate) use source_columns::SourceColumn;
 pub(super) use transactions::{Transactions, assign_transactions, needs, plan_chunks, tables, write_set_rows};

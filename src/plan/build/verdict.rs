@@ -6,6 +6,7 @@ use super::size::Size;
 use crate::consent::{Question, Risk, Subject};
 use crate::ddl::{Guard, Moves, Reason};
 use crate::plan::analyze::temporary_tables::question_on_stand_in;
+use crate::plan::backfill::OWN_CLOCK_TEXT;
 use crate::plan::rewrite::deterministic::runs_triggers;
 use crate::plan::shadow_table::rather_copy;
 use crate::plan::{
@@ -28,6 +29,11 @@ pub(super) fn verdict(analysis: &Analysis, size: Size, situation: &Situation<'_>
         }
         StatementRole::LeftOut(why) => return note(ReasonCode::LeftOut, why),
         StatementRole::Rows => {
+            if analysis.backfill.outruns_copy
+                && let Some(question) = situation.open(Question::new(Risk::CopiedMeanwhile, &subject, OWN_CLOCK_TEXT))
+            {
+                return Decision::asking(question);
+            }
             let obstacles = situation.obstacles.get(&analysis.index);
             return obstacles.map_or_else(
                 || decide_row_change(analysis, size, situation),

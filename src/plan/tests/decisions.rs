@@ -34,6 +34,8 @@ fn a_removal_by_age_shares_the_clock_of_the_copy() {
     ] {
         assert_eq!(last(&format!("{COPY}; DO 0; {later}")).rows().unwrap().clock_of, clock, "{later}");
     }
+    let stamping = last(&format!("{COPY}; DO 0; UPDATE t SET s = NOW() WHERE a < UNIX_TIMESTAMP()"));
+    assert_eq!(stamping.asked_codes(), ["copied-meanwhile"]);
 }
 
 #[test]

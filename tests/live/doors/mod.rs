@@ -220,7 +220,11 @@ async fn without_a_safe_spelling_the_run_asks() -> Outcome {
     assert!((asked.stdout + &asked.stderr).contains("--accept cluster-hang"));
     let truncate = ["apply", "--yes", "-e", "ALTER TABLE door_asks.log TRUNCATE PARTITION a"];
     let refused = schema_with(hasty.path(), &truncate).expect_code(3);
-    assert!(refused.follow_next().expect_code(3).stdout.contains("[cluster-hang]"));
+    assert!(
+        refused.stderr.contains("--accept cluster-hang@") && !refused.stderr.contains("Next:"),
+        "{}",
+        refused.stderr
+    );
     let accepted = ["--dry-run", "--accept", "cluster-hang"];
     apply(&sandbox, "door_asks", "ALTER TABLE log TRUNCATE PARTITION a", &accepted).expect_code(0);
     clients.stop().await;

@@ -22,6 +22,7 @@ pub fn tests() -> Vec<Test> {
         test!(Full, each_edited_file_is_named),
         test!(Full, a_tool_sends_its_answer_as_a_comment),
         test!(Full, the_answer_for_a_call_covers_that_body_alone),
+        test!(Full, a_repeated_statement_needs_an_answer_of_its_own),
         test!(Full, a_terminal_is_asked_and_can_store_an_answer),
     ]
 }
@@ -252,6 +253,17 @@ async fn the_answer_for_a_call_covers_that_body_alone() -> Result<(), Error> {
     call("ALTER TABLE t DROP a", &answers).expect_code(0);
     call("ALTER TABLE t DROP b", &answers).expect_code(1);
     assert_eq!(columns(&sandbox, "shop", "t").await?, "id*,b");
+    Ok(())
+}
+
+async fn a_repeated_statement_needs_an_answer_of_its_own() -> Result<(), Error> {
+    const SQL: &str = "RENAME TABLE t TO old; DROP TABLE old; RENAME TABLE parent TO old; DROP TABLE old";
+    let sandbox = shared().await;
+    load(&sandbox, "").await?;
+    let first = ran(through(&sandbox.schema_toml(), &[], &script(&sandbox, "shop", SQL))).expect_code(1);
+    let second = super::follow_next(&first.stderr).expect_code(1);
+    assert_eq!(value(&sandbox, "select id from shop.old").await?, "0", "the rows of `parent` are still there");
+    super::follow_next(&second.stderr).expect_code(0);
     Ok(())
 }
 

@@ -49,7 +49,7 @@ async fn a_primary_key_is_put_back() -> Result<(), Error> {
     let refused = ran(through(&config(&sandbox, "25ms"), &options, &script(&sandbox, "keyless", sql))).expect_code(1);
     assert!(refused.stderr.contains("--accept write-stall@"), "{}", refused.stderr);
     assert_eq!(columns(&sandbox, "keyless", "link").await?, "src*,name*,dst", "{}", refused.stderr);
-    assert!(refused.stderr.rsplit("Next: ").next().unwrap().starts_with("schema plan"), "{}", refused.stderr);
+    assert!(!refused.stderr.contains("Next: "), "{}", refused.stderr);
     let answer = &refused.stderr[refused.stderr.rfind("write-stall@").unwrap()..][.."write-stall@12345678".len()];
     let options = [&options[..], &["--accept", answer]].concat();
     let ended = ran(through(&config(&sandbox, "25ms"), &options, &script(&sandbox, "keyless", sql))).expect_code(0);

@@ -261,6 +261,7 @@ impl<'a> Sources<'a> {
     /// Gives a copy of old rows a fixed NOW(), and the same one to a statement that removes those rows.
     async fn choose_clock(&self, care: &mut Care, dialect: Dialect) -> Result<(), ClusterError> {
         care.sent.clock = care.concerns.clock_of_copy;
+        care.risks.extend(care.concerns.own_clock.map(|text| (Risk::CopiedMeanwhile, text.to_owned())));
         if care.sent.clock.is_some() && with_sysdate_as_now(&care.sent.sql, dialect) != care.sent.sql {
             let text = "SYSDATE() has moved on since the tool copied rows by their age, so this statement would remove rows that \
                         were not copied. Write NOW() in both statements, or compute the limit once: SET @cut = ...";
