@@ -234,8 +234,9 @@ async fn the_policy_makes_a_stall_a_question() -> Result<(), Error> {
     send(&mut tool, &["BEGIN", "INSERT INTO u (id) VALUES (1)", "COMMIT"]).await;
     assert_says(&deploy.exit(0).expect_code(7), &["`COMMIT of the rows of stall_asks.t`"]);
 
-    let next = asked.next_command();
-    let answer = next.split(' ').find(|word| word.starts_with("large-write-set@")).unwrap_or_else(|| panic!("{next}"));
+    let said = &asked.stderr;
+    let answer =
+        said.split([' ', '`']).find(|word| word.starts_with("large-write-set@")).unwrap_or_else(|| panic!("{said}"));
     let deploy = Deploy::under(&confirming(&sandbox), &sandbox, "stall_asks", &["--accept", answer]);
     deploy.session(&["BEGIN", ADD_ONE, "ALTER TABLE u ADD added INT"]).await;
     assert_says(&deploy.exit(0).expect_code(0), &[ANNOUNCED]);
