@@ -296,7 +296,7 @@ async fn is_removed_when_its_time_is_over() -> Result<(), Error> {
     tokio::time::sleep(Duration::from_millis(1100)).await;
     let refused = schema(&sandbox, &["purge"]).expect_code(3);
     assert!(
-        refused.stderr.contains("This destroys data") && refused.stderr.contains("purge --yes"),
+        refused.stderr.contains("This destroys data") && refused.stderr.contains("purge --accept data-loss@"),
         "{}",
         refused.stderr
     );

@@ -335,9 +335,12 @@ async fn methods_follow_the_facts() -> Result<(), Error> {
     assert!(ran.expect_code(3).stderr.contains("--accept conversion-window"));
     assert!(codes(&plan, "reasons").contains(&"roll-guarded".to_owned()), "{plan}");
     assert_eq!(plan["statements"][0]["guards"]["triggers"].as_array().unwrap().len(), 2);
-    let (ran, plan) = planned(&sandbox, sql, &["--accept", "conversion-window,values-fit-old-type"]);
-    ran.expect_code(0);
-    assert_eq!(plan["statements"][0]["method"], "RSU");
+    for (method, planned_as) in [("auto", "SHADOW-TABLE"), ("rsu", "RSU")] {
+        let (ran, plan) =
+            planned(&sandbox, sql, &["--method", method, "--accept", "conversion-window,values-fit-old-type"]);
+        ran.expect_code(0);
+        assert_eq!(plan["statements"][0]["method"], planned_as, "an answer does not choose the method");
+    }
     let (ran, plan) = planned(&sandbox, "UPDATE plan_methods.big SET a = 1", &[]);
     ran.expect_code(0);
     assert_eq!(plan["statements"][0]["method"], "ROWS");

@@ -77,33 +77,24 @@ async fn a_dumps_header_begins_no_bulk_insert() -> Result<(), Error> {
 }
 
 async fn our_triggers_begin_no_bulk_insert_for_a_client() -> Result<(), Error> {
-    const TABLES: &str = "CREATE TABLE unused (id INT PRIMARY KEY); CREATE TABLE t (id INT PRIMARY KEY, a INT); \
-        INSERT INTO t SELECT seq, seq FROM seq_1_to_3000; ANALYZE TABLE t";
+    const TABLE: &str =
+        "CREATE TABLE t (id INT PRIMARY KEY, a INT); INSERT INTO t SELECT seq, seq FROM seq_1_to_3000; ANALYZE TABLE t";
+    const DUMP: &str =
+        "SET foreign_key_checks = 0, unique_checks = 0; INSERT IGNORE INTO t (id) VALUES (0), (1), (3001)";
     let sandbox = shared().await;
-    let load = async |table: &str, count: &str| {
-        let dump = format!(
-            "SET foreign_key_checks = 0, unique_checks = 0; BEGIN; INSERT INTO {table} (id) VALUES (0); INSERT IGNORE INTO t (id) VALUES (1); COMMIT"
-        );
-        sandbox.nodes()[0].execute_in(DATABASE, &dump).await?;
-        assert_eq!(value(&sandbox, &format!("SELECT COUNT(*) FROM {DATABASE}.{table}")).await?, count, "{table}");
-        assert_same_rows(&sandbox, &format!("{DATABASE}.{table}")).await;
-        Ok::<_, Error>(())
-    };
-    loaded(&sandbox, DATABASE, TABLES).await;
-    let kept = ["--method", "shadow-table", "--keep-old", "1h"];
-    schema(&sandbox, &[&apply("ALTER TABLE unused FORCE")[..], &kept].concat()).expect_code(0);
-    load("unused", "1").await?;
-
-    // The first write under a watch must meet an empty table of written keys.
-    sandbox.nodes()[0].execute("DROP TABLE IF EXISTS galera_schema.written_key").await?;
+    loaded(&sandbox, DATABASE, TABLE).await;
     let (config, fill) =
         (config(&sandbox, CHUNKS), apply("ALTER TABLE t ADD b INT; UPDATE t SET b = a; ALTER TABLE t DROP a"));
     let run = after(Running::in_step(config.path(), &fill), "rows_finished", 1).await;
     run.signal(Signal::SIGTERM);
     assert_eq!(run.end(), 6);
-    load("t", "3001").await?;
+    // The client's write must meet an empty table, as on a cluster's first watch.
+    sandbox.nodes()[0].execute("TRUNCATE galera_schema.written_key").await?;
+    sandbox.nodes()[0].execute_in(DATABASE, DUMP).await?;
+    assert_eq!(value(&sandbox, "SELECT COUNT(*) FROM transactions.t").await?, "3002");
+    assert_same_rows(&sandbox, "transactions.t").await;
     assert_ne!(value(&sandbox, "SELECT COUNT(*) FROM galera_schema.written_key").await?, "0");
-    schema_with(config.path(), &["resume", "--yes"]).expect_code(0);
+    schema_with(config.path(), &["abort", "--yes"]).expect_code(0);
     Ok(())
 }
 

@@ -91,7 +91,7 @@ async fn the_terminal_is_asked() -> Result<(), Error> {
     let mut keyboard = child.stdin.take().unwrap();
     keyboard.write_all(b"y\nn\n").unwrap();
     let shown = Ran::from(child.wait_with_output().unwrap()).expect_code(1).stdout;
-    assert_eq!(shown.matches("Run it? [y/N]").count(), 2, "{shown}");
+    assert_eq!(shown.matches("Destroy that data? [y/N]").count(), 2, "{shown}");
     assert_eq!(columns(&sandbox, "on_terminal", "t").await?, "id*,b");
     Ok(())
 }

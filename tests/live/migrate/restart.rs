@@ -435,7 +435,8 @@ async fn with_repairs(stop: &'static str) -> Result<(), Error> {
             }
             if let Some(at) = stop_at.filter(|at| at % 10 == 1 && ran.stderr.contains("may have run already")) {
                 tool.run(&[], &["force", &(at / 10).to_string()], &[]).expect_code(0);
-                let answer = ran.stderr.rsplit("--accept ").next().and_then(|rest| rest.split(' ').next()).unwrap();
+                let answer =
+                    ran.stderr.rsplit("--accept ").next().and_then(|rest| rest.split([' ', '`']).next()).unwrap();
                 return tool.run(&["--yes", "--accept", answer], &["up"], &steps(stop_at));
             }
             ran

@@ -139,7 +139,7 @@ async fn does_no_harm(case: Case) -> Result<(), galera_schema::sandbox::Error> {
             let change = Change::apply(sql).with(&["--method", case.method]);
             match (change.run(&sandbox, output.path()).await, case.asks) {
                 (Outcome::Done, false) => {}
-                (Outcome::Question(code), true) if code == "cluster-hang" => {}
+                (Outcome::Question(answer), true) if answer.starts_with("cluster-hang@") => {}
                 _ => return Err(format!("`{sql}` has not ended as it should.")),
             }
         }
