@@ -44,7 +44,9 @@ async fn a_first_change() -> Result<(), Error> {
     all_caught_up(&sandbox).await;
     let start = |arguments: &[&str]| Terminal::start(sandbox.dir(), arguments);
 
-    let refused = start(&["apply", "-Dscreens", "-e", "ALTER TABLE orders DROP note"]).end(3);
+    let mut asked = start(&["apply", "-Dscreens", "-e", "ALTER TABLE orders DROP note"]);
+    asked.answer("[y/N]", "n");
+    let refused = asked.end(3);
     insta::with_settings!({ snapshot_path => "../../fixtures/screens", prepend_module_to_snapshot => false }, {
         insta::assert_snapshot!("apply-refused", refused);
     });

@@ -13,6 +13,8 @@ use crate::support::{schema_with, shared};
 fn difference(release: Release, case: &Case) -> Option<&'static str> {
     match (release.0, case.name) {
         (..=9, "rsu-guards") => Some("Statement 1, triggers."),
+        // An accepted condition no longer takes its guard away.
+        (..=10, "rsu-conversion") => Some("Statement 1, triggers. Saved: none."),
         (..=9, "rows") => Some("Saved: none. Today: a watch on app.t."),
         (_, "pt-osc") => Some("Saved: PT-OSC. Today: SHADOW-TABLE."),
         _ => None,
