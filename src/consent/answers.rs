@@ -83,11 +83,13 @@ impl Consent {
         self
     }
 
-    /// The answers for a run of one statement alone: what was given for its `id` holds for all of that run.
+    /// The answers for a run of one statement alone: what was given for its `id` holds for all of that run. What was given
+    /// for an `earlier` statement of the same text does not.
     #[must_use]
-    pub fn for_run_of(&self, id: &str) -> Self {
+    pub fn for_run_of(&self, id: &str, earlier: Option<&str>) -> Self {
         let widened = |(risk, of): &(Risk, Option<String>)| (*risk, of.clone().filter(|of| of != id));
-        Self { answers: self.answers.iter().map(widened).collect() }
+        let own = self.answers.iter().filter(|(_, of)| of.is_none() || of.as_deref() != earlier);
+        Self { answers: own.map(widened).collect() }
     }
 }
 

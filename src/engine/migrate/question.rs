@@ -66,6 +66,8 @@ impl Terms {
 pub(super) struct StatementName<'a> {
     /// A hash of its text and database, so it is the same at every start.
     pub(super) id: String,
+    /// The id of its first occurrence, if it is a repetition. A plan of the text alone would take the answers for that one.
+    pub(super) repeats: Option<String>,
     pub(super) sql: &'a str,
     /// The answers that the tool has sent before it.
     pub(super) answers: &'a [WrittenAnswer],
@@ -73,7 +75,7 @@ pub(super) struct StatementName<'a> {
 
 impl<'a> StatementName<'a> {
     pub(super) fn new(database: &str, sql: &'a str, dialect: Dialect, answers: &'a [WrittenAnswer]) -> Self {
-        Self { id: statement_id(database, sql, dialect), sql, answers }
+        Self { id: statement_id(database, sql, dialect), repeats: None, sql, answers }
     }
 
     /// The same text may meet another table the second time, so a repetition has an id of its own.
@@ -81,7 +83,10 @@ impl<'a> StatementName<'a> {
         let first = Self::new(database, &change.sql, change.dialect, &change.answers);
         match change.repetition {
             0 => first,
-            later => Self { id: Subject::with_id(&first.id).on(&later).id().into_owned(), ..first },
+            later => {
+                let id = Subject::with_id(&first.id).on(&later).id().into_owned();
+                Self { id, repeats: Some(first.id), ..first }
+            }
         }
     }
 

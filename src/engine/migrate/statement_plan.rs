@@ -35,7 +35,8 @@ pub(super) async fn plan_alone(
     name: &StatementName<'_>,
     request: Request,
 ) -> Result<Planned, Failure> {
-    let request = Request { consent: terms.consent.for_run_of(&name.id), wanted: terms.wanted, ..request };
+    let consent = terms.consent.for_run_of(&name.id, name.repeats.as_deref());
+    let request = Request { consent, wanted: terms.wanted, ..request };
     connector.keep_sessions();
     if let Some(facts) = carried.take() {
         // Do not accept unchecked rows in the quick plan: slow row checks are left to the full plan.
