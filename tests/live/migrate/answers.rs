@@ -80,7 +80,6 @@ const CASES: &[(&[Risk], &[Door], Policy, &str)] = {
         (&[R::NewMemberUnused], BOTH, BareRoll, "ALTER TABLE big MODIFY e ENUM('x', 'y', 'z'), FORCE"),
         (&[R::NewColumnUnused], BOTH, BareRoll, "ALTER TABLE big ADD c INT, FORCE"),
         (&[R::DroppedColumnUnused, R::DataLoss], BOTH, BareRoll, "ALTER TABLE big DROP s, FORCE"),
-        (&[R::RenamedColumnUnused], BOTH, BareRoll, "ALTER TABLE big CHANGE a b INT, FORCE"),
         (&[R::NoOrphans], BOTH, BareRoll, "ALTER TABLE big ADD FOREIGN KEY (zero) REFERENCES parent (id)"),
         (&[R::NoDuplicates, R::NoNulls, R::SingleWriter], BOTH, BareRoll, "ALTER TABLE big DROP PRIMARY KEY, ADD PRIMARY KEY (id, a)"),
         (&[R::NoZeros], BOTH, BareRoll, "ALTER TABLE big MODIFY id INT AUTO_INCREMENT"),

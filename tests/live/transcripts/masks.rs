@@ -20,7 +20,7 @@ const MASKS: &[(&str, &str)] = &[
     // A chunk's size follows the time that the last one took.
     (r"in \d+ chunks", "in [number] chunks"),
     (r"\d+ write sets", "[number] write sets"),
-    (r"(pass-over|run-again)@\w+", "$1@[id]"),
+    (r"(pass-over|run-again|partly-applied|start-over|copied-meanwhile)@\w+", "$1@[id]"),
     // The columns of a table are as wide as the values that were masked.
     (r"(\S) {2,}", "$1  "),
     (r"^─+$", "─"),
