@@ -58,7 +58,12 @@ fn has_connected_tables(statement: &PlannedStatement) -> bool {
 
 /// The finding for a harm to a replica that only its administrator can rule out.
 fn unless_answered(plan: &Plan, saw: String, otherwise: &str) -> Finding {
-    Finding::harm(CHECK, plan, Question::about_site(&SiteQuestion::REPLICAS, saw).safer(otherwise))
+    let mut finding = Finding::harm(CHECK, plan, Question::about_site(&SiteQuestion::REPLICAS, saw).safer(otherwise));
+    // A site may have got a new replica since its answer, so the note keeps the way around the harm.
+    if finding.verdict == Verdict::Limited {
+        otherwise.clone_into(&mut finding.advice);
+    }
+    finding
 }
 
 impl Audience {
