@@ -109,7 +109,7 @@ async fn is_undone(journal: &mut Journal, request: &Request, run: &RunRow) -> Re
     let question = Question::new(Risk::PassOver, &subject, restored);
     if run.is_open() {
         let safer = "After a restore, end that run with `schema abort`, and apply the file again. Otherwise what has run can be skipped.";
-        return Err(Failure::unanswered(question.safer(safer)));
+        return Err(Failure::unanswered(question.safer(safer)).next("schema abort"));
     }
     let safer = "If nothing was restored, what has run can be skipped.";
     match consent.allows(Risk::PartlyApplied, &subject) {
