@@ -65,7 +65,8 @@ async fn long_and_deep_statements_run() -> Result<(), Error> {
         format!("DELETE FROM t WHERE {}id = {id}{};\n", "(".repeat(depth), " OR id = 0)".repeat(depth))
     };
     std::fs::write(file, deep(2, 1000)).unwrap();
-    assert_says(&schema_with(config, &["apply", "--yes", "-D", DATABASE, file]).expect_code(3), &["could not be read"]);
+    schema_with(config, &["apply", "--yes", "-D", DATABASE, file]).expect_code(0);
+    assert_eq!(value(&sandbox, &format!("SELECT COUNT(*) FROM {DATABASE}.t WHERE id = 2")).await?, "0");
     let (begins, ends) = ("BEGIN ".repeat(2000), " END;".repeat(2000));
     let block = format!("DELIMITER $$\nBEGIN NOT ATOMIC {begins}DELETE FROM t WHERE id = 3;{ends} END$$\n");
     std::fs::write(file, long(1) + &deep(2, 150) + &block).unwrap();

@@ -412,7 +412,7 @@ async fn what_the_servers_cannot_show_is_asked_once() -> Result<(), Error> {
     {
         let (line, plan) = (format!("accept = [\"{code}\"]"), ["plan", "-D", "shop", "--method", method, "-e", sql]);
         std::fs::write(&config, head).unwrap();
-        assert_says(&schema_with(&config, &plan).expect_code(3), &[&line]);
+        assert_says(&schema_with(&config, &plan).expect_code(3), &[&format!("add \"{code}\" to the list `accept`")]);
         std::fs::write(&config, format!("{head}[policy]\n{line}")).unwrap();
         schema_with(&config, &plan).expect_code(0);
     }
