@@ -211,8 +211,6 @@ pub struct Change {
     pub sql: String,
     /// The answers that the client has sent as comments before it.
     pub answers: Vec<WrittenAnswer>,
-    /// How often the same schema change has been completed or skipped in this database, since the endpoint was opened.
-    pub repetition: u32,
     /// The dialect in which the session parses the statement.
     pub dialect: Dialect,
     /// The client's session, which does nothing else meanwhile.
@@ -243,8 +241,6 @@ struct EndpointState {
     throwaway: Option<Throwaway>,
     policy: Arc<Policy>,
     sizes: Arc<Mutex<Sizes>>,
-    /// Each [`Change::repetition`] to come, by the id of its text.
-    repetitions: Arc<Mutex<foldhash::HashMap<String, u32>>>,
 }
 
 fn locked<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -378,7 +374,6 @@ impl Endpoint {
             throwaway,
             policy: Arc::new(settings.policy.clone()),
             sizes: Arc::default(),
-            repetitions: Arc::default(),
         };
         let endpoint = Self { address: listener.local_addr()?, requests, doors, shared: shared.clone() };
         tokio::spawn(async move {

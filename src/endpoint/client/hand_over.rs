@@ -9,7 +9,6 @@ use tokio::time::{Instant, sleep_until};
 use super::fences::lock_again;
 use super::session_bound::Freed;
 use super::{Client, KEEP_ALIVE_INTERVAL};
-use crate::consent::statement_id;
 use crate::endpoint::transaction::End;
 use crate::endpoint::{Change, Reply, Request, locked};
 use crate::failure::Failure;
@@ -58,12 +57,6 @@ impl Client {
         let Freed { sql, charset, needs_own_session } = self.session_independent_ddl(text).await?;
         let writes = if of_rows { Vec::new() } else { std::mem::take(&mut self.transaction.writes) };
         let writes = self.with_database(writes);
-        let id = if of_rows {
-            None
-        } else {
-            Some(statement_id(&self.value("DATABASE()").await?.unwrap_or_default(), text, self.dialect))
-        };
-        let repetition = id.as_ref().and_then(|id| locked(&self.shared.repetitions).get(id).copied()).unwrap_or(0);
         let change = Change {
             of_rows,
             writes,
@@ -73,7 +66,6 @@ impl Client {
             was_too_large,
             sql,
             answers: self.answers.current.clone(),
-            repetition,
             needs_own_session,
             dialect: self.dialect,
             backend: Arc::clone(&self.backend),
@@ -83,9 +75,6 @@ impl Client {
         let _ = self.shared.requests.send(Request::Change(change));
         let mut answer = self.wait_for_engine(answer, number).await?;
         locked(&self.shared.sizes).forget_named_in(text);
-        if let Some(id) = id.filter(|_| answer.error.is_none()) {
-            locked(&self.shared.repetitions).insert(id, repetition + 1);
-        }
         let mut backend = self.backend.lock().await;
         // The engine has answered with any conflict that the client's transaction has lost.
         backend.take_abort();

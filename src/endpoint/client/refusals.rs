@@ -80,7 +80,6 @@ impl Client {
             was_too_large: false,
             sql,
             answers: self.answers.current.clone(),
-            repetition: 0,
             needs_own_session: self.locks.is_some().then_some(UNDER_LOCK),
             dialect: self.dialect,
             backend,

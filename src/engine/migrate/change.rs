@@ -91,7 +91,7 @@ impl Migration<'_> {
         if let Verdict::Done(_) = resent.verdict {
             return Ok(skip_completed_statement(&resent, sink));
         }
-        let (name, sent) = (StatementName::of(change, home), sent_schema_change(change, &session));
+        let (name, sent) = (self.repetitions.name_of(change, home), sent_schema_change(change, &session));
         let own = self.own_sessions(endpoint).await;
         self.sources.set_aside(own);
         let mut care = self.examine(sent.clone(), change.dialect).await?;
@@ -134,7 +134,7 @@ impl Migration<'_> {
     ) -> Result<Reply, ClientError> {
         let sql = change.sql.as_str();
         let (name, mut in_doubt) =
-            (StatementName::of(change, session.default_database()), resent.doubtful_repetition());
+            (self.repetitions.name_of(change, session.default_database()), resent.doubtful_repetition());
         // A statement that an earlier attempt has run needs a full plan: if the server would now refuse it, it is skipped.
         if resent.verdict == Verdict::New
             && care.needs_nothing()
@@ -263,6 +263,10 @@ impl Migration<'_> {
     ) -> Reply {
         if reply.error.is_none() {
             resent.note_run(changed_nothing);
+            // A statement without effect has no plan in the journal, so a later start could not count it.
+            if !changed_nothing {
+                self.repetitions.count(change, session.default_database());
+            }
             self.shortcut
                 .iter_mut()
                 .for_each(|it| it.tables.follow(&change.sql, change.dialect, session.database.as_deref()));

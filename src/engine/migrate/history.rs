@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::question::Repetitions;
 use super::record::{Header, Start, Summary, cast_doubt, default_database};
 use super::sources::Ledger;
 use super::still_applied::{are_still_applied, tables_created_after};
@@ -9,6 +10,7 @@ use crate::cluster::Connector;
 use crate::cluster::journal::Journal;
 use crate::config::Settings;
 use crate::endpoint::run_once::{Doubt, EarlyCommit, Memory};
+use crate::engine::runtime::finished_run::sent_digest;
 use crate::failure::Failure;
 use crate::plan::Plan;
 use crate::stored::migrate_entries::{self, Attempt};
@@ -42,6 +44,8 @@ pub(super) struct History {
     pub(super) ledger: Option<Ledger>,
     /// The runs of all unfinished commands.
     pub(super) open_runs: BTreeSet<String>,
+    /// The statements that those have completed.
+    pub(super) repetitions: Repetitions,
 }
 
 /// The runs of all unfinished commands, except for `run`.
@@ -79,6 +83,9 @@ impl History {
                 .filter(|plan| default_database(plan) == database)
                 .cloned()
                 .collect();
+            for plan in &plans {
+                history.repetitions.add_earlier(&database, sent_digest(plan).unwrap_or_default(), plan.rolls_back);
+            }
             let mut memory = Memory { is_own: command == own.digest, command, ..Memory::default() };
             starts.iter().for_each(|start| start.append(&database, &mut memory));
             let later = found.starts[..places[places.len() - 1]].iter().flat_map(Start::writes);

@@ -89,6 +89,7 @@ pub(crate) use early_commit::NO_ROLLBACK;
 pub use history::CommandLine;
 use history::History;
 use locks::TableLocks;
+use question::Repetitions;
 pub use question::{Inquiry, Terms};
 use record::{Entry, Header, Summary, default_database, target_of};
 use refusal::{ClientError, RefusalKind};
@@ -132,6 +133,7 @@ pub struct Migration<'a> {
     connector: &'a Connector,
     settings: &'a Settings,
     terms: Terms,
+    repetitions: Repetitions,
     asking: Asking,
     /// `None` for a service, which holds the lease only during changes.
     command_line: Option<CommandLine>,
@@ -283,6 +285,7 @@ impl<'a> Migration<'a> {
             connector,
             settings,
             terms,
+            repetitions: Repetitions::default(),
             asking,
             command_line,
             command,
@@ -412,6 +415,7 @@ impl<'a> Migration<'a> {
         }
         let history = History::read(self.connector, self.settings, &self.identity(), run).await?;
         self.runs_with_fills.extend(history.open_runs);
+        self.repetitions.inherit(history.repetitions);
         endpoint.run_once().load(history.memories);
         if let Some(plan) = self.resumed.take() {
             endpoint.run_once().confirm(default_database(&plan), &sent_digest(&plan).unwrap_or_default());

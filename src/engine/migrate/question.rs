@@ -3,11 +3,13 @@
 //! The tool's statements are planned and run one by one. So all questions about one have its id, whichever part of the plan has raised
 //! them, and an answer holds for its whole run and for no other.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use crate::config::Settings;
 use crate::consent::{Consent, Question, Risk, Subject, WrittenAnswer, advice, statement_id};
-use crate::endpoint::{Change, Seen};
+use crate::endpoint::{Change, Seen, digest};
 use crate::plan::{Override, Plan};
 use crate::report::run::one_line;
 use crate::sql::{Dialect, without_secrets};
@@ -61,6 +63,48 @@ impl Terms {
     }
 }
 
+/// How often each schema change of an unfinished migration has run, by its default database and its digest.
+///
+/// The same text may meet another table the second time, so a repetition has an id of its own. Earlier starts count too: a tool
+/// that has noted the first occurrence as done sends only the second.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Repetitions(BTreeMap<(String, String), u32>);
+
+impl Repetitions {
+    /// Counts a completed plan of an earlier start. One that has rolled a statement back takes that out again.
+    pub(super) fn add_earlier(&mut self, database: &str, digest: String, rolls_back: bool) {
+        let count = self.0.entry((database.to_owned(), digest)).or_default();
+        *count = if rolls_back { count.saturating_sub(1) } else { *count + 1 };
+    }
+
+    /// Takes in what the journal has. A service has counted some of it by itself.
+    pub(super) fn inherit(&mut self, earlier: Self) {
+        for (statement, count) in earlier.0 {
+            self.0.entry(statement).and_modify(|own| *own = count.max(*own)).or_insert(count);
+        }
+    }
+
+    pub(super) fn count(&mut self, change: &Change, database: &str) {
+        *self.0.entry(Self::key(change, database)).or_default() += 1;
+    }
+
+    /// The name of the next occurrence of a schema change.
+    pub(super) fn name_of<'c>(&self, change: &'c Change, database: &str) -> StatementName<'c> {
+        let first = StatementName::of(change, database);
+        match self.0.get(&Self::key(change, database)) {
+            None | Some(0) => first,
+            Some(earlier) => {
+                let id = Subject::with_id(&first.id).on(earlier).id().into_owned();
+                StatementName { id, repeats: Some(first.id), ..first }
+            }
+        }
+    }
+
+    fn key(change: &Change, database: &str) -> (String, String) {
+        (database.to_owned(), digest(&change.sql, change.dialect, &[]))
+    }
+}
+
 /// A statement of the tool, as questions and answers know it.
 #[derive(Clone, Debug)]
 pub(super) struct StatementName<'a> {
@@ -78,16 +122,8 @@ impl<'a> StatementName<'a> {
         Self { id: statement_id(database, sql, dialect), repeats: None, sql, answers }
     }
 
-    /// The same text may meet another table the second time, so a repetition has an id of its own.
     pub(super) fn of(change: &'a Change, database: &str) -> Self {
-        let first = Self::new(database, &change.sql, change.dialect, &change.answers);
-        match change.repetition {
-            0 => first,
-            later => {
-                let id = Subject::with_id(&first.id).on(&later).id().into_owned();
-                Self { id, repeats: Some(first.id), ..first }
-            }
-        }
+        Self::new(database, &change.sql, change.dialect, &change.answers)
     }
 
     pub(super) fn subject(&self) -> Subject<'_> {

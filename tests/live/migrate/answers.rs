@@ -23,6 +23,7 @@ pub fn tests() -> Vec<Test> {
         test!(Full, a_tool_sends_its_answer_as_a_comment),
         test!(Full, the_answer_for_a_call_covers_that_body_alone),
         test!(Full, a_repeated_statement_needs_an_answer_of_its_own),
+        test!(Full, an_answer_does_not_pass_to_the_twin_of_its_statement_at_the_next_start),
         test!(Full, a_terminal_is_asked_and_can_store_an_answer),
     ]
 }
@@ -263,6 +264,27 @@ async fn a_repeated_statement_needs_an_answer_of_its_own() -> Result<(), Error> 
     let second = super::follow_next(&first.stderr).expect_code(1);
     assert_eq!(value(&sandbox, "select id from shop.old").await?, "0", "the rows of `parent` are still there");
     super::follow_next(&second.stderr).expect_code(0);
+    Ok(())
+}
+
+/// The tool has noted its first step as done, and sends only the second.
+async fn an_answer_does_not_pass_to_the_twin_of_its_statement_at_the_next_start() -> Result<(), Error> {
+    let sandbox = shared().await;
+    load(&sandbox, "").await?;
+    let folder = Folder::of(&[]);
+    let start = |sql: &str, options: &[&str]| {
+        let source = format!("source {}", folder.write(("steps.sql", sql)));
+        let mut client = script(&sandbox, "shop", &source);
+        client.arg("--abort-source-on-error");
+        ran(through(&sandbox.schema_toml(), options, &client))
+    };
+    let both = "RENAME TABLE t TO old; DROP TABLE old; RENAME TABLE parent TO old; DROP TABLE old;";
+    let first = advised(&start(both, &["--forget"]).expect_code(1)).pop_first().unwrap();
+    let mut second = advised(&start(both, &["--accept", &first]).expect_code(1));
+    second.remove(&first);
+    start("DROP TABLE old;", &["--accept", &first]).expect_code(1);
+    assert_eq!(value(&sandbox, "select id from shop.old").await?, "0", "the rows of `parent` are still there");
+    start("DROP TABLE old;", &["--accept", &second.pop_first().unwrap()]).expect_code(0);
     Ok(())
 }
 

@@ -12,7 +12,7 @@ use crate::ddl::Lost;
 use crate::ddl::ast::Kind;
 use crate::endpoint::Change;
 use crate::engine::migrate::empty_tables::strike_losses_of_empty_tables;
-use crate::engine::migrate::question::{Inquiry, StatementName, Terms};
+use crate::engine::migrate::question::{Inquiry, Repetitions, StatementName, Terms};
 use crate::engine::migrate::shortcut::plan_of_shortcut;
 use crate::engine::migrate::sources::Care;
 use crate::engine::migrate::statement_plan::{plan_alone, request_for, warnings_of};
@@ -30,6 +30,7 @@ pub(super) struct Foresight<'a> {
     pub(super) settings: &'a Settings,
     /// The user's terms, and a yes to each question so far: what comes after a no is of no interest.
     pub(super) terms: Terms,
+    pub(super) repetitions: Repetitions,
     pub(super) tables: Tables,
     /// Why the cluster is not ready for one of the statements.
     pub(super) not_ready: Option<Failure>,
@@ -50,6 +51,7 @@ impl<'a> Foresight<'a> {
             connector,
             settings,
             terms,
+            repetitions: Repetitions::default(),
             tables,
             not_ready: None,
             throwaway,
@@ -121,7 +123,7 @@ impl<'a> Foresight<'a> {
         care: &Care,
         step: &mut Step,
     ) -> Result<Plan, Failure> {
-        let name = StatementName::of(change, session.default_database());
+        let name = self.repetitions.name_of(change, session.default_database());
         loop {
             let Planned { plan, findings, profile, .. } =
                 self.plan(session, (&name, change.dialect), None, &care.watches).await?;

@@ -90,6 +90,7 @@ impl<'a> DryRun<'a> {
         if !terms.forgets {
             let history = History::read(connector, settings, command_line, "").await?;
             endpoint.run_once().load(history.memories);
+            self.foresight.repetitions.inherit(history.repetitions);
             endpoint.run_once().stranded = history.stranded;
             self.sources.inherit(history.ledger, !history.changed.is_empty());
         }
@@ -231,7 +232,11 @@ impl<'a> DryRun<'a> {
         }
         Box::pin(self.sources.note(care, change.dialect)).await;
         self.sources.committed(&[Committed { digest: sent.digest, is_sure: true }]).await;
-        resent.note_run(plan.passes.is_empty() && step.refusal.is_none());
+        let changes_nothing = plan.passes.is_empty() && step.refusal.is_none();
+        resent.note_run(changes_nothing);
+        if !changes_nothing {
+            self.foresight.repetitions.count(change, session.default_database());
+        }
         let at = self.timeline.push(step, began, took);
         if let Some(((origin, before), (_, after))) = keys_before.zip(self.keys_of(&plan).await) {
             self.key_gaps.follow(&origin, &before, &after, at, &mut self.timeline.forecast);
