@@ -11,6 +11,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::{ClusterError, Rows};
+use crate::run::Fenced;
 use crate::run::pacing::{Requests, Wait};
 
 /// How often a holder moves its beat.
@@ -99,6 +100,8 @@ pub struct LeaseRow {
     pub requests: Requests,
     /// Why the holder waits, if it does.
     pub waits: Option<Wait>,
+    /// The holder's fences that reject writes.
+    pub fences: Vec<Fenced>,
 }
 
 /// What the column `holder` has beside the [`Holder`]. It goes when the lease changes hands, so no request outlives its process.
@@ -107,6 +110,7 @@ pub struct LeaseRow {
 struct Beside {
     requests: Requests,
     waits: Option<Wait>,
+    fences: Vec<Fenced>,
 }
 
 impl LeaseRow {
@@ -127,8 +131,9 @@ impl LeaseRow {
         };
         let holder: Option<String> = row.get("holder")?;
         let beside = holder.as_deref().and_then(|text| serde_json::from_str(text).ok());
-        let Beside { requests, waits } = beside.unwrap_or_default();
+        let Beside { requests, waits, fences } = beside.unwrap_or_default();
         Ok(Self {
+            fences,
             requests,
             waits,
             token: row.get("token")?,

@@ -26,6 +26,10 @@ impl Rows {
         self.columns.len()
     }
 
+    pub(crate) fn column_names(&self) -> &[String] {
+        &self.columns
+    }
+
     pub fn iter(&self) -> impl Iterator<Item = Row<'_>> {
         self.rows.iter().map(|values| Row { of: self, values })
     }

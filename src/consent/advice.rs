@@ -30,7 +30,7 @@ pub fn option_for_each(risks: impl IntoIterator<Item = Risk>) -> String {
 
 /// The option, if `Next:` may hold it.
 pub fn offered_option(questions: &[Question]) -> Option<String> {
-    (!questions.is_empty() && questions.iter().all(|question| question.risk.is_offered())).then(|| option(questions))
+    (!questions.is_empty() && questions.iter().all(Question::is_offered)).then(|| option(questions))
 }
 
 /// How to answer in the same command, a sentence each.
@@ -84,7 +84,8 @@ pub fn comment(risk: Risk) -> Option<String> {
 
 /// How to answer these questions in a migration file, a sentence for each code.
 pub fn in_migration(questions: &[Question]) -> Vec<String> {
-    let risks = grouped(questions.iter().map(|question| (question.risk, ())));
+    let risks = questions.iter().flat_map(|question| [question.risk].into_iter().chain(question.opposite));
+    let risks = grouped(risks.map(|risk| (risk, ())));
     let comments = risks.into_iter().filter_map(|(risk, _)| comment(risk));
     comments.map(|comment| format!("Or put this line before the statement, with your reason: {comment}")).collect()
 }

@@ -37,6 +37,11 @@ impl Consent {
                 .is_some_and(|(_, id)| id.is_none() || self.answers.contains(&(risk, Some(subject.id().into_owned()))))
     }
 
+    /// Whether a question has an answer that was given for its subject, and not for all.
+    pub fn names(&self, risk: Risk, subject: &Subject<'_>) -> bool {
+        subject.is_answered_in_migration(risk) || self.answers.contains(&(risk, Some(subject.id().into_owned())))
+    }
+
     /// Which of two opposite answers was given. Both together answer nothing, but one that names the subject wins over a bare code.
     pub fn choice(&self, both: [Risk; 2], subject: &Subject<'_>) -> Option<Risk> {
         let given = |id: Option<String>| match both.map(|risk| self.answers.contains(&(risk, id.clone()))) {
@@ -66,7 +71,8 @@ impl Consent {
     /// The same with the lasting answers of `[policy] accept`.
     #[must_use]
     pub fn and_site(mut self, lasting: &[Risk]) -> Self {
-        self.answers.extend(lasting.iter().map(|risk| (*risk, Some(SITE_ID.to_owned()))));
+        let subject = |risk: &Risk| (!Risk::LASTING.contains(risk)).then(|| SITE_ID.to_owned());
+        self.answers.extend(lasting.iter().map(|risk| (*risk, subject(risk))));
         self
     }
 

@@ -23,6 +23,9 @@ pub struct Question {
     pub opposite: Option<Risk>,
     #[serde(skip)]
     pub(super) is_answered_in_migration: bool,
+    /// `Next:` may hold its answer, although not that of each question of its code.
+    #[serde(skip)]
+    pub(super) is_mild: bool,
 }
 
 impl Question {
@@ -33,6 +36,7 @@ impl Question {
             cause: cause.into(),
             safer: subject.comments_on(risk).find_map(WrittenAnswer::flaw).unwrap_or_default(),
             opposite: None,
+            is_mild: false,
             is_answered_in_migration: subject.is_answered_in_migration(risk),
         }
     }
@@ -51,6 +55,17 @@ impl Question {
     #[must_use]
     pub fn or(self, opposite: Risk) -> Self {
         Self { opposite: Some(opposite), ..self }
+    }
+
+    /// Marks a question whose harm is so small that `Next:` may hold its answer.
+    #[must_use]
+    pub fn mild(self) -> Self {
+        Self { is_mild: true, ..self }
+    }
+
+    /// Whether `Next:` may hold its answer.
+    pub const fn is_offered(&self) -> bool {
+        self.is_mild || self.risk.is_offered()
     }
 
     /// Its row among the questions about a site, if it is one.

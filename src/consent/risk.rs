@@ -85,8 +85,11 @@ risks! {
         ValuesChange "values-change"
             "a [revert](../guides/undo.md) rounds or respells values, or [a first key](shadow-table-details.md#a-first-key) numbers rows in another order",
         NoRollback "no-rollback"
-            "a row change runs in chunks that stay if it fails or is rolled back; no [trial](backfill-details.md#chunks) rules that out"
+            "a row change runs in chunks that stay: if it fails, which no [trial](backfill-details.md#chunks) rules out, or if [a tool rolls it back](migrate-details.md#transactions)"
             to "run it in chunks that stay",
+        RowByRow "row-by-row"
+            "a large row change runs [while clients write](../concepts/backfills.md#row-by-row): each row changes once, but a transaction may find some rows done and others not"
+            to "run it online, row by row, but not atomically",
         TemporaryTable "temporary-table" "an ordinary table, which others can read, stands in for a temporary one",
         CopiedMeanwhile "copied-meanwhile"
             "writes of clients are lost where [no fence is possible](backfill-details.md#where-triggers-are-not-possible); for `resume`, [those that the run has stopped for](backfill-details.md#after-a-stop)"
@@ -204,6 +207,9 @@ risks! {
 }
 
 impl Risk {
+    /// The risks to data that `[policy] accept` can take for all statements, because a tool may send no comment.
+    pub const LASTING: [Self; 2] = [Self::NoRollback, Self::RowByRow];
+
     /// Like [`Self::parse`], with a sentence for a code that does not exist.
     pub(super) fn read(code: &str) -> Result<Self, String> {
         Self::parse(code).ok_or_else(|| {

@@ -46,8 +46,8 @@ const HAS_LIMIT_OR_RETURNING: WhyNotDivisible = "it has LIMIT or RETURNING. Writ
 const LISTS_ITS_ROWS: WhyNotDivisible = "it lists its rows";
 const AMBIGUOUS_TARGET: WhyNotDivisible = "it does not say which of its tables changes: write the table before each column that it sets, and give tables of one \
                          name different aliases";
-const DELETES_SEVERAL: WhyNotDivisible = "it deletes from several tables. Write one DELETE for each: the parents first, and then the rows \
-                                          that have lost their parent (`WHERE NOT EXISTS (..)`). Or collect the keys in a table first";
+const DELETES_SEVERAL: WhyNotDivisible = "it deletes from several tables. Collect the keys of each table's rows in a new table, by the same \
+                                          join. Then write one DELETE for each table, by those keys";
 const UPDATES_SEVERAL: WhyNotDivisible = "it changes several tables. Write one UPDATE for each";
 
 /// From this release on, the server may run an UPDATE with IN or EXISTS as an UPDATE of a join (MDEV-7487).

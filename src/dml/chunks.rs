@@ -3,12 +3,12 @@
 use serde::{Deserialize, Serialize};
 
 use super::chunkable::ORDER_NOT_BY_KEY;
-use super::clauses::condition_place;
+use super::clauses::{Clauses, condition_place};
 use super::fails_alike::fails_alike;
-use super::{Change, GroupedJoin, UpdateShape, Verb};
+use super::{Change, GroupedJoin, Head, UpdateShape, Verb};
 use crate::ddl::ast::KeyType as Kind;
 use crate::ddl::model::{BaseType, ColumnType, Table, same_name};
-use crate::sql::{Dialect, TableName, quote_name};
+use crate::sql::{Dialect, TableName, quote_name, tokens};
 
 /// How the values of a primary key column are written as SQL literals in the bounds of a chunk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -195,20 +195,8 @@ pub(crate) fn narrowed(sql: &str, (from, to): (usize, usize), condition: &str) -
 impl Chunks {
     /// The statement for one chunk: the rows with `after < key <= last`. Each bound is a list of SQL literals in key order.
     pub fn statement(&self, sql: &str, after: Option<&[String]>, last: &[String]) -> String {
-        self.statement_without(sql, after, last, &[])
-    }
-
-    /// As [`Self::statement`], without the rows that have these primary keys.
-    pub(crate) fn statement_without(
-        &self,
-        sql: &str,
-        after: Option<&[String]>,
-        last: &[String],
-        keys: &[Vec<String>],
-    ) -> String {
         let range = self.range(self.shown.as_deref(), after, last);
-        let others = (!keys.is_empty()).then(|| self.none_of(self.shown.as_deref(), keys));
-        let condition = self.only_where.iter().chain(&others).fold(range, |range, more| format!("{range} AND {more}"));
+        let condition = self.only_where.iter().fold(range, |range, more| format!("{range} AND {more}"));
         // To materialize a subquery, the server would read the whole table for each chunk.
         let hint = if self.reads_itself || !self.own_children.is_empty() || condition.contains(" IN (SELECT ") {
             "SET STATEMENT optimizer_switch = 'materialization=off' FOR "
@@ -226,6 +214,16 @@ impl Chunks {
     /// The statement, restricted to the rows with these primary keys.
     pub(crate) fn statement_on(&self, sql: &str, keys: &[Vec<String>]) -> String {
         self.narrowed(sql, &self.one_of(self.shown.as_deref(), keys))
+    }
+
+    /// The query for the keys of the rows that an UPDATE or DELETE would take now, and that meet `condition`.
+    pub(crate) fn matching_keys_query(&self, sql: &str, dialect: Dialect, condition: &str) -> Option<String> {
+        let sql = narrowed(sql, self.condition, condition);
+        let all = tokens(&sql, dialect);
+        let rows = Clauses::read(Head::read(&sql, dialect)?.verb, &sql, dialect, &all)?.row_source_sql()?;
+        let row = self.shown.as_deref().map_or_else(String::new, |shown| quote_name(shown) + ".");
+        // The LIMIT overrides the migration's `sql_select_limit`.
+        Some(format!("SELECT {} {rows}\n LIMIT {}", self.trigger_key_literals_sql(&row), u64::MAX))
     }
 
     /// The statement for the rows that meet a condition. Its grouped subqueries compute only the groups of these rows.

@@ -1,18 +1,22 @@
 //! Procedures and blocks without DDL. They are sent as written, like any other row change.
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
+use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
 use super::SessionUse;
 use super::clauses::without_limit;
+use super::dynamic_sql::Constants;
 use super::parser::Name;
 use super::statement::{Change, Verb, change};
 use crate::ddl::ast::{Body, Class, Kind, Scope};
-use crate::sql::{self, Dialect, ProgramStatement, Token, TokenKind, tokens};
+use crate::sql::{self, Cursor, Dialect, ProcedureHead, ProgramStatement, Span, Token, TokenKind, tokens};
 
 /// The deepest nesting of procedure calls that is followed.
 const MAX_CALL_DEPTH: usize = 16;
+/// The highest LIMIT that still makes a batch.
+const MAX_BATCH_ROWS: u64 = 50_000;
 
 /// What a procedure or a block without DDL does, with all that it calls.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,7 +27,8 @@ pub struct Routine {
     pub named: Vec<Name>,
     /// The routine begins or ends transactions, so it cannot run inside one.
     pub commits: bool,
-    /// One of its row changes may touch any number of rows: no LIMIT, no VALUES list, and no loop variable in its condition.
+    /// One of its transactions may touch any number of rows: a row change has no low LIMIT, no VALUES list and no loop variable
+    /// in its condition, or a loop repeats it without a COMMIT inside a transaction.
     pub unbounded: bool,
     /// The user variables that the routine may set.
     pub sets: BTreeSet<String>,
@@ -34,13 +39,15 @@ pub type Definitions<'a> = &'a dyn Fn(&Name) -> Option<(String, Dialect)>;
 
 impl Routine {
     /// Analyzes a CALL, a block, or an EXECUTE IMMEDIATE with parameters. `None` if it may do more than read and change rows and
-    /// variables: DDL, prepared statements, settings, or a call of a procedure that `definitions` does not know.
+    /// variables: DDL, texts that are not known beforehand, settings, or a call of a procedure that `definitions` does not know.
     pub fn of(sql: &str, dialect: Dialect, definitions: Definitions<'_>) -> Option<Self> {
-        let mut routine = Self::default();
+        let (mut routine, place) = (Self::default(), Place::outermost(dialect));
         match crate::ddl::parse(sql, dialect).kind {
-            Kind::Call => routine.add_call_effects(sql, dialect, None, definitions, 0)?,
-            Kind::Compound => routine.add_body_effects(sql, dialect, None, definitions, 0)?,
-            Kind::Execute => routine.add_body_effects(&as_block(sql, dialect)?, dialect, None, definitions, 0)?,
+            Kind::Call => routine.add_call_effects(sql, place, definitions)?,
+            Kind::Compound => routine.add_body_effects(sql, &Constants::default(), place, definitions)?,
+            Kind::Execute => {
+                routine.add_body_effects(&as_block(sql, dialect)?, &Constants::default(), place, definitions)?
+            }
             _ => return None,
         }
         Some(routine)
@@ -61,34 +68,29 @@ impl Routine {
         }
     }
 
-    /// Adds the effects of the procedure that a CALL names. `home` is the database of the calling procedure.
-    fn add_call_effects(
-        &mut self,
-        sql: &str,
-        dialect: Dialect,
-        home: Option<&str>,
-        definitions: Definitions<'_>,
-        depth: usize,
-    ) -> Option<()> {
-        let (database, name) = called(sql, dialect).filter(|_| depth < MAX_CALL_DEPTH)?;
-        let name = (database.or_else(|| home.map(ToOwned::to_owned)), name);
+    /// Adds the effects of the procedure that a CALL names.
+    fn add_call_effects(&mut self, sql: &str, place: Place<'_>, definitions: Definitions<'_>) -> Option<()> {
+        let (database, name) = called(sql, place.dialect).filter(|_| place.depth < MAX_CALL_DEPTH)?;
+        let name = (database.or_else(|| place.home.map(ToOwned::to_owned)), name);
         // Any argument may be an OUT parameter.
-        self.sets.extend(SessionUse::of(sql, dialect).names);
+        self.sets.extend(SessionUse::of(sql, place.dialect).names);
         let (create, dialect) = definitions(&name)?;
-        self.add_body_effects(&create, dialect, name.0.as_deref(), definitions, depth + 1)
+        let constants = Constants::of_call(sql, &create, &parameters(&create, dialect), dialect);
+        let inner = Place { dialect, home: name.0.as_deref(), depth: place.depth + 1, ..place };
+        self.add_body_effects(&create, &constants, inner, definitions)
     }
 
     fn add_body_effects(
         &mut self,
         text: &str,
-        dialect: Dialect,
-        home: Option<&str>,
+        constants: &Constants,
+        place: Place<'_>,
         definitions: Definitions<'_>,
-        depth: usize,
     ) -> Option<()> {
         /// Statements that exist only for control flow, variables and cursors in stored programs. They change no rows.
         const PROGRAM_ONLY_STATEMENTS: &[&str] =
             &["CLOSE", "DECLARE", "FETCH", "GET", "ITERATE", "LEAVE", "OPEN", "RESIGNAL", "RETURN", "SIGNAL"];
+        let Place { dialect, home, .. } = place;
         let statements = sql::body(text, dialect);
         // Parameters stand before the first statement.
         let head = &text[..statements.first().map_or(0, |first| first.start as usize)];
@@ -96,13 +98,42 @@ impl Routine {
         let mut locals: HashSet<String> = names.map(|name| name.unquoted(head, dialect).to_lowercase()).collect();
         self.sets.extend(SessionUse::of(text, dialect).sets);
         let loops = tokens(text, dialect).iter().any(|word| word.is_any(text, &["LOOP", "UNTIL", "WHILE"]));
-        for statement in statements.iter().map(|span| span.of(text)) {
+        let (mut prepared, mut transactions) = (HashMap::new(), Transactions::of(text, &statements, dialect));
+        for (at, statement) in statements.iter().map(|span| span.of(text)).enumerate() {
+            let place = transactions.place_of(statements[at], place);
             let words = tokens(statement, dialect);
             let first = words.first()?;
             if let Some(ProgramStatement::Declare { names, .. }) = ProgramStatement::read(statement, dialect, &words) {
                 locals.extend(names.iter().map(|name| name.unquoted(statement, dialect).to_lowercase()));
             }
-            if first.is_any(statement, PROGRAM_ONLY_STATEMENTS) {
+            if first.is_any(statement, PROGRAM_ONLY_STATEMENTS) || first.is_word(statement, "DEALLOCATE") {
+                continue;
+            }
+            // A variable's value is known only right after its SET.
+            let follows = |before: &&Span| text[before.end as usize..statements[at].start as usize].trim() == ";";
+            let before = at.checked_sub(1).and_then(|before| statements.get(before)).filter(follows);
+            let text_of = |expression: &[Token]| match (constants.text(statement, dialect, expression), expression) {
+                (None, [variable]) => constants.assigned(before?.of(text), variable.text(statement), dialect),
+                (known, _) => known,
+            };
+            let name_of = |name: Token| name.unquoted(statement, dialect).to_lowercase();
+            let executed = match ProgramStatement::read(statement, dialect, &words) {
+                Some(ProgramStatement::Prepare { name, text }) => {
+                    // Which of two texts under one name runs would depend on the way through the program.
+                    let text = text_of(text)?;
+                    (*prepared.entry(name_of(name)).or_insert_with(|| text.clone()) == text).then_some(())?;
+                    continue;
+                }
+                Some(ProgramStatement::Execute { name, .. }) => Some(prepared.get(&name_of(name))?.clone()),
+                Some(ProgramStatement::ExecuteImmediate { text, .. }) => Some(text_of(text)?),
+                _ => None,
+            };
+            if let Some(executed) = executed {
+                // Any other text is planned as a statement of its own.
+                let has_values = words.iter().any(|word| word.is_word(statement, "USING"));
+                (has_values || transactions.is_in_loop(statements[at])).then_some(())?;
+                let block = format!("BEGIN NOT ATOMIC {executed}\n; END");
+                self.add_body_effects(&block, &Constants::default(), place, definitions)?;
                 continue;
             }
             let quoted = with_quoted_target(statement, dialect, |name| locals.contains(name));
@@ -118,11 +149,11 @@ impl Routine {
                     return None;
                 }
                 (_, Kind::Query | Kind::Do) => {}
-                (_, Kind::Transaction) => self.commits = true,
-                (_, Kind::Execute) => {
-                    self.add_body_effects(&as_block(statement, dialect)?, dialect, home, definitions, depth)?
+                (_, Kind::Transaction) => {
+                    self.commits = true;
+                    transactions.is_open = first.is_any(statement, &["START", "BEGIN"]);
                 }
-                (_, Kind::Call) => self.add_call_effects(statement, dialect, home, definitions, depth)?,
+                (_, Kind::Call) => self.add_call_effects(statement, place, definitions)?,
                 (_, kind) if kind.class() == Class::Dml => {
                     let one =
                         change(statement, dialect).or_else(|| change(&without_limit(statement, dialect)?, dialect))?;
@@ -133,7 +164,13 @@ impl Routine {
                         word.kind == TokenKind::Variable
                             || locals.contains(&word.unquoted(statement, dialect).to_lowercase())
                     });
-                    self.unbounded |= !(one.lists || loops && is_picked || without_limit(statement, dialect).is_some());
+                    let is_high = |two: &[Token]| {
+                        two[0].is_word(statement, "LIMIT")
+                            && constants.text(statement, dialect, &two[1..]).and_then(|it| it.parse().ok())
+                                > Some(MAX_BATCH_ROWS)
+                    };
+                    let is_batch = without_limit(statement, dialect).is_some() && !words.windows(2).any(is_high);
+                    self.unbounded |= place.adds_up || !(one.lists || loops && is_picked || is_batch);
                     self.changed.extend(one.changed.into_iter().map(at_home));
                     self.named.extend(one.named.into_iter().map(at_home));
                 }
@@ -142,6 +179,72 @@ impl Routine {
         }
         Some(())
     }
+}
+
+/// Where a statement of a program stands.
+#[derive(Clone, Copy)]
+struct Place<'a> {
+    dialect: Dialect,
+    /// The database of its procedure.
+    home: Option<&'a str>,
+    /// How many calls lead to it.
+    depth: usize,
+    /// The program has begun a transaction before it.
+    is_in_transaction: bool,
+    /// A loop repeats it within that transaction.
+    adds_up: bool,
+}
+
+impl Place<'_> {
+    const fn outermost(dialect: Dialect) -> Self {
+        Self { dialect, home: None, depth: 0, is_in_transaction: false, adds_up: false }
+    }
+}
+
+/// The loops of a program, and its transactions as far as it has been read.
+struct Transactions {
+    /// The bytes of each loop, and whether a transaction ends in it. Inner loops come first.
+    loops: Vec<(Range<u32>, bool)>,
+    is_open: bool,
+}
+
+impl Transactions {
+    fn of(text: &str, statements: &[Span], dialect: Dialect) -> Self {
+        const LOOP_WORDS: &[&str] = &["FOR", "LOOP", "REPEAT", "WHILE"];
+        let (all, mut open, mut loops) = (tokens(text, dialect), Vec::<Token>::new(), Vec::new());
+        let is_in_statement = |word: &Token| statements.iter().any(|it| (it.start..it.end).contains(&word.span.start));
+        let ends_transaction = |span: &&Span| crate::ddl::parse(span.of(text), dialect).kind == Kind::Transaction;
+        let ends = Vec::from_iter(statements.iter().filter(ends_transaction));
+        for (at, word) in all.iter().enumerate().filter(|(_, it)| it.is_any(text, LOOP_WORDS) && !is_in_statement(it)) {
+            if at == 0 || !all[at - 1].is_word(text, "END") {
+                open.push(*word);
+            } else if let Some(begun) = open.iter().rposition(|it| it.text(text).eq_ignore_ascii_case(word.text(text)))
+            {
+                let bytes = open[begun].span.start..word.span.end;
+                open.truncate(begun);
+                loops.push((bytes.clone(), ends.iter().any(|end| bytes.contains(&end.start))));
+            }
+        }
+        Self { loops, is_open: false }
+    }
+
+    fn is_in_loop(&self, statement: Span) -> bool {
+        self.loops.iter().any(|(bytes, _)| bytes.contains(&statement.start))
+    }
+
+    /// `caller` is the place from which the program was called.
+    fn place_of<'a>(&self, statement: Span, caller: Place<'a>) -> Place<'a> {
+        let is_in_transaction = self.is_open || caller.is_in_transaction;
+        let repeats = self.loops.iter().any(|(bytes, commits)| bytes.contains(&statement.start) && !commits);
+        Place { is_in_transaction, adds_up: caller.adds_up || is_in_transaction && repeats, ..caller }
+    }
+}
+
+/// The names of the parameters in CREATE PROCEDURE, in lower case.
+fn parameters(create: &str, dialect: Dialect) -> Vec<String> {
+    let all = tokens(create, dialect);
+    let parameters = ProcedureHead::read(&mut Cursor::new(create, dialect, &all)).map(|head| head.parameters);
+    parameters.iter().flatten().map(|parameter| parameter.name.unquoted(create, dialect).to_lowercase()).collect()
 }
 
 /// Quotes the name in `SET role = 1` where it is a local variable. Parsed outside its program, SET ROLE or SET PASSWORD would be
@@ -218,6 +321,15 @@ mod tests {
             ("CALL p(2);", None),
             ("SET sql_log_bin = 0; UPDATE t SET n = 1;", None),
             ("UPDATE t SET n = 1; EXECUTE IMMEDIATE 'DROP TABLE t';", None),
+            ("WHILE i DO EXECUTE IMMEDIATE CONCAT('DELETE FROM t', a, ' LIMIT 9'); END WHILE;", Some("t1")),
+            (
+                "REPEAT SET @q = CONCAT('DELETE FROM t', a); PREPARE s FROM @q; EXECUTE s; DEALLOCATE PREPARE s; UNTIL i END REPEAT;",
+                Some("t1"),
+            ),
+            ("WHILE i DO EXECUTE IMMEDIATE CONCAT('DELETE FROM t', a); SET a = a + 1; END WHILE;", None),
+            ("WHILE i DO EXECUTE IMMEDIATE CONCAT('DELETE FROM t', i); END WHILE;", None),
+            ("WHILE i DO EXECUTE IMMEDIATE CONCAT('DROP TABLE t', a); END WHILE;", None),
+            ("WHILE i DO IF i THEN SET @q = 'DELETE FROM t'; END IF; EXECUTE IMMEDIATE @q; END WHILE;", None),
         ] {
             let names = |routine: Routine| routine.changed.into_iter().map(|(_, name)| name).collect::<Vec<_>>();
             assert_eq!(of(body).map(|routine| names(routine).join(" ")).as_deref(), expected, "{body}");
@@ -233,6 +345,14 @@ mod tests {
                 false,
                 false,
             ),
+            ("START TRANSACTION; REPEAT DELETE FROM t LIMIT 9; UNTIL i END REPEAT; COMMIT;", true, true),
+            ("REPEAT START TRANSACTION; DELETE FROM t LIMIT 9; COMMIT; UNTIL i END REPEAT;", true, false),
+            (
+                "START TRANSACTION; l: LOOP DELETE FROM t LIMIT 9; COMMIT; START TRANSACTION; END LOOP; COMMIT;",
+                true,
+                false,
+            ),
+            ("WHILE i DO DELETE FROM t LIMIT 500000; END WHILE;", false, true),
             ("UPDATE t SET n = 1 WHERE n IS NULL LIMIT a; INSERT INTO u VALUES (1);", false, false),
             ("DELETE FROM t WHERE id IN (SELECT id FROM (SELECT id FROM u LIMIT 5) x); COMMIT;", true, true),
         ] {

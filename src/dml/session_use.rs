@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::ddl::ast::Kind;
-use crate::sql::{Cursor, Dialect, Function, Span, Token, TokenKind, abridged, body, replaced, tokens};
+use crate::sql::{Cursor, Dialect, Function, Span, Token, TokenKind, abridged, body, replaced, text_of, tokens};
 
 /// How a text uses its session. Variables are the user's own, in lower case and without `@`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -93,6 +93,29 @@ pub(crate) fn with_row_count(sql: &str, dialect: Dialect, count: i64) -> String 
     })
 }
 
+/// The expressions by which SQL reads the value that its session has last drawn from a sequence. None if it draws one itself.
+pub(crate) fn last_sequence_values(sql: &str, dialect: Dialect) -> Vec<&str> {
+    let all = tokens(sql, dialect);
+    let words = Cursor::new(sql, dialect, &all);
+    let is_phrase = |at: usize, first: &str| words.over(&all[at..]).is_phrase(&[first, "VALUE", "FOR"]);
+    if (0..all.len()).any(|at| is_phrase(at, "NEXT") || all[at].is_word(sql, "NEXTVAL")) {
+        return Vec::new();
+    }
+    let reading = |at: usize| {
+        let place = if is_phrase(at, "PREVIOUS") {
+            at..at + if words.punct_at(at + 4, b'.') { 6 } else { 4 }
+        } else if all[at].is_word(sql, "LASTVAL") && words.punct_at(at + 1, b'(') {
+            at..at + if words.punct_at(at + 3, b'.') { 6 } else { 4 }
+        } else if dialect.oracle && at >= 2 && all[at].is_word(sql, "CURRVAL") && words.punct_at(at - 1, b'.') {
+            at - if at >= 4 && words.punct_at(at - 3, b'.') { 4 } else { 2 }..at + 1
+        } else {
+            return None;
+        };
+        text_of(sql, all.get(place)?)
+    };
+    (0..all.len()).filter_map(reading).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -100,6 +123,20 @@ mod tests {
 
     fn dialect() -> Dialect {
         Dialect::new(ServerVersion::new(10, 11, 19))
+    }
+
+    #[test]
+    fn the_last_values_of_sequences_are_found() {
+        for (sql, expected) in [
+            (
+                "INSERT INTO t SELECT PREVIOUS VALUE FOR d.s, lastval(`u`) FROM v",
+                &["PREVIOUS VALUE FOR d.s", "lastval(`u`)"][..],
+            ),
+            ("INSERT INTO t VALUES (NEXT VALUE FOR s, PREVIOUS VALUE FOR s)", &[]),
+            ("UPDATE t SET lastval = 'LASTVAL(s)'", &[]),
+        ] {
+            assert_eq!(last_sequence_values(sql, dialect()), expected, "{sql}");
+        }
     }
 
     #[test]

@@ -97,7 +97,7 @@ pub(crate) fn without_assignments(sql: &str, dialect: Dialect, columns: &[&str])
 }
 
 /// Whether an assignment is `c = c`, which only keeps ON UPDATE from setting the column.
-fn assigns_itself(assignment: &[Token], sql: &str, dialect: Dialect) -> bool {
+pub(super) fn assigns_itself(assignment: &[Token], sql: &str, dialect: Dialect) -> bool {
     let name = |token: &Token| token.unquoted(sql, dialect).to_lowercase();
     assignment.iter().position(|token| token.is_punct(b'=')).is_some_and(|sign| {
         let (target, value) = (&assignment[..sign], &assignment[sign + 1..]);

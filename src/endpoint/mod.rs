@@ -89,7 +89,10 @@ pub enum Announcement {
     /// The fill with this digest has run in the client's transaction, which still holds its rows.
     Filled(String),
     /// The row changes with these digests are about to commit.
-    Commit(Vec<String>),
+    Commit {
+        digests: Vec<String>,
+        holds_locks: bool,
+    },
     Committed(Vec<Committed>),
 }
 
@@ -101,6 +104,8 @@ pub struct Announced {
     pub database: Option<String>,
     /// The text is exact, and means the same in another session with the same settings.
     pub may_replay: bool,
+    /// Its transaction has locked rows before it.
+    pub holds_locks: bool,
     /// As in [`Change`].
     pub answers: Vec<WrittenAnswer>,
     pub dialect: Dialect,
@@ -192,6 +197,18 @@ pub struct Lock {
     pub tables: Vec<TableName>,
 }
 
+/// Why a row change is handed to the engine.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Occasion {
+    /// The server expects to examine many rows.
+    #[default]
+    MayBeLarge,
+    /// It was rolled back, because it had changed too many rows for one write set.
+    IsTooLarge,
+    /// It has lost conflicts with clients in its own session.
+    KeepsLosing,
+}
+
 /// A change that a client waits for.
 pub struct Change {
     /// Why only the client's own session can run it, and what to do about that.
@@ -206,8 +223,7 @@ pub struct Change {
     pub commits: Vec<Committed>,
     /// The session is not in autocommit mode, so the client expects that it can roll a row change back.
     pub expects_rollback: bool,
-    /// The row change was rolled back, because it had changed too many rows for one write set.
-    pub was_too_large: bool,
+    pub occasion: Occasion,
     pub sql: String,
     /// The answers that the client has sent as comments before it.
     pub answers: Vec<WrittenAnswer>,

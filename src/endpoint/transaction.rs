@@ -4,7 +4,7 @@
 //! transaction: a repetition would rest on reads that the server has aborted, and a commit would take a savepoint away.
 //!
 //! Under `autocommit = 0` a large first statement still goes to the engine, and so does one on many rows that has lost a conflict.
-//! The engine runs it in chunks, as an [`EarlyCommit`], only if it can reset the rows or the user does without the rollback.
+//! The engine runs it in chunks, as an [`EarlyCommit`], only if the user does without the rollback.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -85,7 +85,7 @@ pub(super) struct Transaction {
     has_read: bool,
     /// Under `autocommit = 0` the server reports no transaction for a savepoint alone.
     has_savepoint: bool,
-    has_written: bool,
+    pub(super) has_written: bool,
     /// The row changes that the journal gets when they commit.
     pub(super) writes: Vec<Write>,
     /// The statements whose rows are committed already.
@@ -100,8 +100,8 @@ pub(super) struct Transaction {
     pub(super) uncounted_time: Duration,
     /// It is the endpoint's own, around one statement in autocommit mode.
     pub(super) is_held: bool,
-    /// Its first statement was rolled back for its size, and is about to go to the engine.
-    pub(super) was_too_large: bool,
+    /// Why its first statement is about to go to the engine.
+    pub(super) occasion: super::Occasion,
     /// How the running statement ends the transaction, if it succeeds. With AND CHAIN or BEGIN, the status does not show an end.
     ending: Option<End>,
 }

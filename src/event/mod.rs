@@ -213,6 +213,14 @@ pub enum Event {
         #[serde(default)]
         chunks: u64,
     },
+    /// A query of the migration has returned these rows. No journal or notification gets them.
+    QueryResult {
+        /// The statement's index in the plan.
+        statement: usize,
+        columns: Vec<String>,
+        /// Each value as text; `None` is NULL.
+        rows: Vec<Vec<Option<String>>>,
+    },
     /// Schemas were compared and are what they should be.
     Verified {
         /// The nodes that were compared.

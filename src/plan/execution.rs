@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::facts::TableName;
-use super::{GuardObject, ReplayedColumn, RetiredCopy, RetiredMethod, ShadowTable, StallModel};
+use super::{GuardObject, RetiredCopy, RetiredMethod, ShadowTable, StallModel};
 use crate::ddl;
 use crate::dml::{Chunks, Routine};
 
@@ -154,7 +154,8 @@ pub struct RowWork {
     /// Its chunks are exact only behind a fence.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub needs_fence: bool,
-    /// The tables that get that fence if the run needs one after all, although the plan has none. Empty if none is possible.
+    /// The tables that get a fence which the plan does not have: for such chunks, or because the statement keeps losing against
+    /// clients. Empty if none is possible.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub standby_fence: Vec<TableName>,
     #[serde(default, skip_serializing_if = "Trial::is_optional")]
@@ -169,9 +170,13 @@ pub struct RowWork {
     /// The statement fires a trigger for each of its rows.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub fires_triggers: bool,
-    /// For a first fill of new columns: how it is taken back.
+    /// Its chunks are followed by passes over the rows that still match, and that meet this condition. A client may have
+    /// moved a row to a key that the chunks had passed, or did not reach.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sweep: Option<String>,
+    /// It sets only columns that the migration has added.
     #[serde(skip)]
-    pub reset: Option<FillReset>,
+    pub fills_new_columns: bool,
     /// Where an UPDATE sets several columns or fires triggers: the new columns, each with the condition that no client has written it.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub unwritten: BTreeMap<String, String>,
@@ -213,17 +218,26 @@ impl RowWork {
         self.parts.is_some() && !self.needs_fence && !matches!(self.trial, Trial::Impossible(_))
     }
 
+    /// Whether it is an INSERT or REPLACE with VALUES.
+    pub(crate) const fn lists_its_rows(&self) -> bool {
+        self.parts.is_none() && self.whole.is_none()
+    }
+
+    /// Says which rows the half-done chunks of statement `index` have changed. `upto` and `last` are the keys of its progress mark.
+    pub(crate) fn describe_progress(&self, index: usize, upto: &[String], last: &[String]) -> Option<String> {
+        let parts = self.parts.as_ref().filter(|parts| [upto, last].iter().all(|key| key.len() == parts.key.len()))?;
+        let (table, shown) = (&parts.table, parts.shown.as_deref());
+        let done =
+            format!("Statement {index} has changed its rows of {table} where {}.", parts.range(shown, None, upto));
+        Some(match upto == last {
+            true => format!("{done} It has yet to look for rows that clients have moved meanwhile."),
+            false => format!("{done} The rest of its rows meet: {}", parts.range(shown, Some(upto), last)),
+        })
+    }
+
     /// Whether this is a CALL or block whose statements commit one by one, as on a plain server. That is so where it has its own
     /// COMMIT, or is too large for one write set.
     pub(crate) fn commits_itself(&self) -> bool {
         self.routine.as_ref().is_some_and(|routine| routine.commits || self.large && self.transaction.is_none())
     }
-}
-
-/// How a first fill of new columns is taken back.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FillReset {
-    /// The UPDATE that gives the columns their initial values.
-    pub sql: String,
-    pub columns: Vec<ReplayedColumn>,
 }

@@ -68,7 +68,7 @@ pub use estimate::stall_model::StallModel;
 pub use estimate::work::{Job, WorkKind};
 pub(crate) use estimate::write_set::{MIN_CHUNK_ROWS, RowBytes, max_unchunked_rows};
 pub(crate) use estimate::{COPY_STALL_SECONDS, roll_seconds};
-pub use execution::{ConversionWindow, Execution, FillReset, KeyFence, Method, RowWork, TableGuards, Trial};
+pub use execution::{ConversionWindow, Execution, KeyFence, Method, RowWork, TableGuards, Trial};
 pub(crate) use gaps::Gap;
 pub use guard_object::GuardObject;
 pub(crate) use method::advice::drop_refused_advice;

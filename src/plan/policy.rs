@@ -117,7 +117,8 @@ pub struct Policy {
     /// Under `migrate`, a commit that stalls the cluster needs consent. It decides no method, so plans do not store it.
     #[serde(skip)]
     pub confirm_large_write_set: bool,
-    /// The [questions about the site](crate::consent::SiteQuestion) that are answered for all runs.
+    /// The [questions about the site](crate::consent::SiteQuestion) that are answered for all runs, and the
+    /// [risks to data](Risk::LASTING) that all statements may take.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub accept: Vec<Risk>,
 }

@@ -93,12 +93,17 @@ impl<'a> Situation<'a> {
     /// The question, if it has no answer.
     pub(super) fn open(&self, question: Question) -> Option<Question> {
         match self.consent {
+            Some(_) if self.is_accepted_by_policy(question.risk) => None,
             Some(consent) => consent.require(question).err(),
             None => Some(question),
         }
     }
 
     pub(super) fn allows(&self, risk: Risk, subject: &Subject<'_>) -> bool {
-        self.consent.is_some_and(|consent| consent.allows(risk, subject))
+        self.consent.is_some_and(|consent| self.is_accepted_by_policy(risk) || consent.allows(risk, subject))
+    }
+
+    fn is_accepted_by_policy(&self, risk: Risk) -> bool {
+        Risk::LASTING.contains(&risk) && self.policy.accept.contains(&risk)
     }
 }

@@ -154,6 +154,8 @@ fn the_status_at_80_columns() {
         last_step: Some("end".into()),
         waits: None,
         standing: Some(half_way()),
+        fences: Vec::new(),
+        left: Vec::new(),
     };
     let status = Status {
         hang: None,

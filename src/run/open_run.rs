@@ -1,12 +1,13 @@
 //! An unfinished run, as other commands find and describe it.
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::life_cycle::{RunKind, RunState};
 use super::pacing::Wait;
 use super::standing::Standing;
 use crate::failure::Failure;
+use crate::text::first_few;
 
 /// Whether a run's process is still working on it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -18,6 +19,29 @@ pub enum Life {
     Dead,
     /// The process stopped half-way, and released the lease.
     Stopped,
+}
+
+/// A fence that rejects the writes of clients.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Fenced {
+    pub table: String,
+    /// In UTC.
+    pub since: String,
+}
+
+impl std::fmt::Display for Fenced {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "A fence has rejected writes to {} with error 1205 since {} UTC.", self.table, self.since)
+    }
+}
+
+/// A sentence on the triggers that a stopped run leaves on these tables.
+pub(crate) fn describe_watched(tables: &[String]) -> String {
+    format!(
+        "Triggers named `galera_schema_guard_w...` watch {}, and refuse no write while the run stands still. `schema resume` and \
+         `schema abort` remove them. Until then, no client may write there with streaming replication.",
+        first_few(tables)
+    )
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -45,6 +69,11 @@ pub struct OpenRun {
     pub waits: Option<Wait>,
     /// Which node holds which statement, by the journal.
     pub standing: Option<Standing>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub fences: Vec<Fenced>,
+    /// The triggers and the half-done rows of a run without a process, a sentence each.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub left: Vec<String>,
 }
 
 impl OpenRun {
@@ -74,6 +103,8 @@ impl OpenRun {
             Life::Stopped => format!("Run {run} ({kind}) is unfinished: {title}. It stopped half-way."),
         };
         let begun = self.waits.as_ref().map_or(begun.clone(), |wait| format!("{begun} {}", wait.text));
+        let more = self.fences.iter().map(ToString::to_string).chain(self.left.iter().cloned());
+        let begun = more.fold(begun, |text, sentence| format!("{text} {sentence}"));
         let begun = match &self.guarded[..] {
             [] => begun,
             tables => format!(
@@ -163,6 +194,8 @@ mod tests {
             last_step: None,
             waits: None,
             standing: None,
+            fences: Vec::new(),
+            left: Vec::new(),
         };
         for (open, words, next) in [
             (

@@ -92,6 +92,7 @@ mod restores;
 mod resume;
 mod row_changes;
 mod row_locks;
+mod row_ways;
 mod rows;
 mod running;
 mod sandbox;
@@ -189,6 +190,7 @@ fn areas() -> Vec<Test> {
         odd_tables::tests(),
         resume::tests(),
         row_locks::tests(),
+        row_ways::tests(),
         chunks::tests(),
         rows::tests(),
         row_changes::tests(),

@@ -32,9 +32,13 @@ pub(crate) struct Args {
 pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     let text = match send_requests_to_run("schema pause", &json!({ "pause": true }), &args.connection, global)? {
         None => NOTHING_RUNS.to_owned(),
-        Some(Reached { run, waits, meanwhile, .. }) => {
+        Some(Reached { run, waits, fences, meanwhile, .. }) => {
             let head = match waits {
                 Some(wait) => format!("Run {run} waits, and all nodes serve. {}", wait.text),
+                None if !fences.is_empty() => fences.iter().fold(
+                    format!("Run {run} does not wait behind a fence. It goes on until that is down, and waits then."),
+                    |text, fence| format!("{text}\n  {fence}"),
+                ),
                 None => format!("Run {run} finishes its present step. Then it waits, and all nodes serve."),
             };
             let lines = meanwhile.into_iter().chain(["`schema resume` lets it go on."]);

@@ -347,6 +347,10 @@ impl EventSink for RunView {
             }
             Event::Upgrade { event: UpgradeEvent::RunFinished { .. }, .. } => self.seconds = Some(Seconds::default()),
             Event::Standing(standing) => self.standing = Some(standing.clone()),
+            Event::QueryResult { columns, rows, .. } if self.format == RunFormat::Human => {
+                let _paused = live_view::pause();
+                return self.write(std::io::stdout().lock(), &crate::report::run::query_result(columns, rows));
+            }
             other => self.has_copied |= other.begins_copy(),
         }
         match self.format {

@@ -17,6 +17,7 @@ mod connection;
 mod history;
 mod holding;
 mod large_plans;
+mod leftovers;
 mod nested_runs;
 mod overtaking;
 mod replication;
@@ -32,6 +33,7 @@ use tokio::sync::watch;
 
 pub(crate) use applied_files::Ledgers;
 pub use holding::Taken;
+pub(crate) use leftovers::MARKS_TABLE;
 pub(crate) use nested_runs::ENCLOSING_RUN_FIELD;
 pub(crate) use overtaking::Passed;
 pub(crate) use requests::Heard;

@@ -7,6 +7,7 @@ use super::{Journal, RETRIES, WriteError, is_conflict};
 use crate::cluster::lease::LeaseRow;
 use crate::cluster::{ClusterError, quote_text};
 use crate::retry::{Backoff, retry};
+use crate::run::Fenced;
 use crate::run::pacing::{Requests, Wait};
 
 /// The requests as the holder has read them last, with the beat of that moment.
@@ -48,6 +49,14 @@ impl Journal {
         let requests = if hold { json!({ "pause": true }) } else { json!({}) };
         self.write_as_holder(token, &self.patch_holder_sql(token, &json!({ "waits": wait, "requests": requests })))
             .await
+    }
+
+    /// The holder says which of its fences reject writes.
+    ///
+    /// # Errors
+    /// As [`Journal::beat`].
+    pub(crate) async fn publish_fences(&mut self, token: u64, fences: &[Fenced]) -> Result<(), WriteError> {
+        self.write_as_holder(token, &self.patch_holder_sql(token, &json!({ "fences": fences }))).await
     }
 
     /// Sets some fields of the [`Requests`] to the holder of this token. Gives the lease as it is afterwards.

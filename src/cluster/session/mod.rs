@@ -45,6 +45,12 @@ pub struct Outcome {
     pub info: String,
 }
 
+impl Outcome {
+    fn of(conn: &Conn) -> Self {
+        Self { affected_rows: conn.affected_rows(), warnings: conn.get_warnings(), info: conn.info().into_owned() }
+    }
+}
+
 /// One connection to one node.
 ///
 /// The connection itself is moved out of the session while a statement is under way and only put back when its answer
@@ -225,6 +231,24 @@ impl Session {
         self.execute_ddl(None, sql, limit).await
     }
 
+    /// As [`Session::execute`] without a limit. The `results` get the rows that the statement returns, also before an error.
+    pub(crate) fn execute_reading<'a>(
+        &'a mut self,
+        sql: &'a str,
+        results: &'a mut Vec<Rows>,
+    ) -> BoxFuture<'a, Result<Outcome, ClusterError>> {
+        Box::pin(async move {
+            self.check_for_ddl(sql)?;
+            self.pipeline.clear();
+            self.way_back = None;
+            let node = Arc::clone(&self.node);
+            self.run(None, async |conn| {
+                read_sets(conn.query_iter(sql).await, &node, results).await.map(|()| Outcome::of(conn))
+            })
+            .await
+        })
+    }
+
     /// Makes this session refuse DDL, so that none reaches a node past the code that makes it safe.
     pub(crate) fn refusing_ddl(self) -> Self {
         Self { refuses_ddl: true, ..self }
@@ -257,11 +281,7 @@ impl Session {
                 .run(limit, async |conn| {
                     let result = conn.query_iter(sql).await?;
                     result.drop_result().await?;
-                    Ok(Outcome {
-                        affected_rows: conn.affected_rows(),
-                        warnings: conn.get_warnings(),
-                        info: conn.info().into_owned(),
-                    })
+                    Ok(Outcome::of(conn))
                 })
                 .await;
             if let Some(begun) = begun {

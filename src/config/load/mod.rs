@@ -374,11 +374,12 @@ impl Source<'_> {
         }
         let mut accept = Vec::new();
         for word in policy.accept.iter().flatten() {
-            let Some(site) = Risk::parse(word.get_ref()).and_then(SiteQuestion::of) else {
-                let codes = Vec::from_iter(SiteQuestion::ALL.iter().map(|site| site.risk.code())).join(", ");
+            let lasting = || SiteQuestion::ALL.iter().map(|site| site.risk).chain(Risk::LASTING);
+            let Some(risk) = lasting().find(|risk| risk.code() == word.get_ref()) else {
+                let codes = Vec::from_iter(lasting().map(Risk::code)).join(", ");
                 return Err(self.error(word.span(), format!("`accept` takes {codes}, not `{}`", word.get_ref())));
             };
-            accept.push(site.risk);
+            accept.push(risk);
         }
         let unless_zero = |time: Duration| (!time.is_zero()).then_some(time);
         Ok(Policy {

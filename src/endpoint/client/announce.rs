@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
-use super::Client;
+use super::{Client, KEEP_ALIVE_INTERVAL};
 use crate::ddl::ast::Kind;
 use crate::dml::SessionUse;
 use crate::endpoint::backend::Reply;
@@ -148,7 +148,12 @@ impl Client {
     /// After a row change has run in the client's session.
     pub(super) async fn announce_filled(&self) {
         if let Some(digest) = self.announcements.fill.clone() {
-            self.tell_sources(Announcement::Filled(digest)).await;
+            // The session has an idle limit while the endpoint holds its transaction.
+            let mut told = std::pin::pin!(self.tell_sources(Announcement::Filled(digest)));
+            while timeout(KEEP_ALIVE_INTERVAL, &mut told).await.is_err() {
+                // A broken session shows at its commit.
+                let _ = self.backend.lock().await.keep_alive().await;
+            }
         }
     }
 
@@ -165,6 +170,7 @@ impl Client {
             kind,
             database,
             may_replay,
+            holds_locks: self.transaction.has_written,
             answers: self.answers.current.clone(),
             dialect: self.dialect,
             backend: Arc::clone(&self.backend),
@@ -181,7 +187,7 @@ impl Client {
         let Announcements { open, is_commit_announced, .. } = &mut self.announcements;
         if !open.is_empty() && !std::mem::replace(is_commit_announced, true) {
             let digests = open.iter().map(|statement| statement.digest.clone()).collect();
-            self.tell_sources(Announcement::Commit(digests)).await;
+            self.tell_sources(Announcement::Commit { digests, holds_locks: self.transaction.has_written }).await;
         }
     }
 

@@ -8,7 +8,7 @@ use super::Client;
 use crate::endpoint::backend::Reply;
 use crate::endpoint::run_once::{Answer, EarlyCommit, Target, Write};
 use crate::endpoint::transaction::End;
-use crate::endpoint::{Overwrite, Request, Waiting, digest};
+use crate::endpoint::{Overwrite, Request, digest};
 
 impl Client {
     /// Makes these early commits a part of the client's transaction.
@@ -33,13 +33,7 @@ impl Client {
             return self.tell_engine(|waiting| Request::Settled(early_commits, waiting)).await;
         }
         self.shared.run_once().stranded.extend(early_commits.iter().cloned());
-        if early_commits.iter().all(|early| early.reset.is_none()) {
-            return self.tell_engine(|waiting| Request::Stranded(early_commits, waiting)).await;
-        }
-        // The ROLLBACK is over only when the rows are reset.
-        let (waiting, reset) = oneshot::channel();
-        let _ = self.shared.requests.send(Request::Stranded(early_commits, Waiting { _client: waiting }));
-        let _ = reset.await;
+        self.tell_engine(|waiting| Request::Stranded(early_commits, waiting)).await;
     }
 
     /// Takes the stranded early commit of this same statement.

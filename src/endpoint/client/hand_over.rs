@@ -46,7 +46,7 @@ impl Client {
     /// Has a change planned and run, and waits for the answer.
     pub(super) async fn run_change(&mut self, text: &str, of_rows: bool, number: &mut u8) -> io::Result<Reply> {
         let (reply, answer) = oneshot::channel();
-        let was_too_large = std::mem::take(&mut self.transaction.was_too_large);
+        let occasion = std::mem::take(&mut self.transaction.occasion);
         if let Some(abort) = self.backend.lock().await.take_abort() {
             return Ok(abort);
         }
@@ -63,7 +63,7 @@ impl Client {
             settles: if of_rows { Vec::new() } else { self.transaction.early_commits.clone() },
             commits: if of_rows { Vec::new() } else { self.announcements.take_for_schema_change() },
             expects_rollback: !self.backend.lock().await.status().autocommit,
-            was_too_large,
+            occasion,
             sql,
             answers: self.answers.current.clone(),
             needs_own_session,

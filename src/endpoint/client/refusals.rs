@@ -77,7 +77,7 @@ impl Client {
             settles: Vec::new(),
             commits: Vec::new(),
             expects_rollback: true,
-            was_too_large: false,
+            occasion: Default::default(),
             sql,
             answers: self.answers.current.clone(),
             needs_own_session: self.locks.is_some().then_some(UNDER_LOCK),

@@ -10,18 +10,22 @@ use tokio::time::Instant;
 use super::Client;
 use super::commit::Weighed;
 use crate::dml::Name;
-use crate::endpoint::WriteSet;
 use crate::endpoint::backend::Reply;
 use crate::endpoint::classify::Intent;
 use crate::endpoint::response::{AUTOCOMMIT, IN_TRANSACTION, Kind};
 use crate::endpoint::retry::{BACKOFF, TRIES};
 use crate::endpoint::shape::{Extent, Shape};
 use crate::endpoint::transaction::{End, Handling, RowChange, Rows};
+use crate::endpoint::{Occasion, WriteSet};
 use crate::plan::{RowBytes, max_unchunked_rows};
 use crate::retry::retry;
 
 /// How far EXPLAIN may be off for a condition on one table.
 const EXPLAIN_MARGIN: u64 = 10;
+/// Opens and ends a transaction of the endpoint's. If this process freezes meanwhile, the server frees its rows after 29 s, as it
+/// would have by itself under autocommit. A limit that the client has set stays.
+const HOLD_SQL: &str = "SET SESSION autocommit = 0, idle_transaction_timeout = IF(@@idle_transaction_timeout, @@idle_transaction_timeout, 29)";
+const RELEASE_SQL: &str = "SET SESSION autocommit = 1, idle_transaction_timeout = IF(@@idle_transaction_timeout = 29, 0, @@idle_transaction_timeout)";
 
 /// A statement that may change rows, as the client has sent it.
 pub(super) struct Sent<'a> {
@@ -118,7 +122,15 @@ impl Client {
                 at_most = Some(examined.saturating_mul(EXPLAIN_MARGIN));
             }
         }
-        let attempt = self.attempt(sent, change, !self.is_small(change, at_most)).await?;
+        let mut attempt = self.attempt(sent, change, !self.is_small(change, at_most)).await?;
+        if attempt.reply.has_lost_conflict()
+            && change.shape.may_run_again
+            && change.can_be_rolled_back
+            && self.handling(true, 0).await == Handling::Repeat
+        {
+            self.finish(attempt, number).await?;
+            attempt = self.attempt(sent, change, !self.is_small(change, at_most)).await?;
+        }
         if attempt.reply.has_lost_conflict() {
             let reply = self.finish(attempt, number).await?;
             return self.repeat_as_backfill(sent, tables, reply, number).await;
@@ -132,7 +144,7 @@ impl Client {
             {
                 self.roll_back().await?;
                 self.release(&attempt).await?;
-                self.transaction.was_too_large = true;
+                self.transaction.occasion = Occasion::IsTooLarge;
                 return self.run_as_backfill(sent.text, number).await;
             }
         }
@@ -153,7 +165,12 @@ impl Client {
             // EXPLAIN may have begun a transaction, and the client's has ended.
             self.roll_back().await?;
             if self.handling(true, examined).await != Handling::Pass && self.is_for_any_session(sent, tables).await? {
-                return self.run_as_backfill(sent.text, number).await;
+                self.transaction.occasion = Occasion::KeepsLosing;
+                match self.run_as_backfill(sent.text, number).await? {
+                    // A transaction of the client's own is the client's to repeat.
+                    Outcome::MustRunWhole(_) if !self.backend.lock().await.status().autocommit => {}
+                    outcome => return Ok(outcome),
+                }
             }
         }
         self.track_session_effects(sent.text, sent.asked);
@@ -213,7 +230,7 @@ impl Client {
             && change.shape.extent != Extent::Program
             && change.can_be_rolled_back
             && backend.autocommits()
-            && backend.ask("SET SESSION autocommit = 0").await?.error.is_none();
+            && backend.ask(HOLD_SQL).await?.error.is_none();
         let began = Instant::now();
         let reply = match self.announcements.clock {
             Some(time) => backend.forward_at(sent.command, time).await?,
@@ -260,7 +277,7 @@ impl Client {
     /// Gives the session its autocommit mode back, once the transaction of a held statement has ended.
     async fn release(&mut self, attempt: &Attempt) -> io::Result<()> {
         if attempt.is_held {
-            self.backend.lock().await.ask("SET SESSION autocommit = 1").await?;
+            self.backend.lock().await.ask(RELEASE_SQL).await?;
         }
         Ok(())
     }

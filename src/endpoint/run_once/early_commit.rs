@@ -1,6 +1,6 @@
 //! Rows that were committed in chunks although the tool had a transaction open: an *early commit*.
 //!
-//! It is *settled* when the tool commits too. After a rollback or a disconnect a fill of new columns is reset. Any other rows are
+//! It is *settled* when the tool commits too. After a rollback or a disconnect its rows are
 //! *stranded*: the tool believes that they are unchanged, so a corrected migration would change them twice.
 
 use std::collections::BTreeSet;
@@ -25,17 +25,6 @@ pub struct EarlyCommit {
     /// An earlier start has run it, so the rows may have been restored or repaired since.
     #[serde(skip)]
     pub is_inherited: bool,
-    /// How its rows are reset if the tool does not commit. Only a fill of new columns has that.
-    #[serde(skip)]
-    pub reset: Option<Reset>,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Reset {
-    /// The UPDATE that empties the new columns again, with the session's settings before it.
-    pub script: String,
-    /// The tool's own statement, without its secrets.
-    pub sent: String,
 }
 
 impl EarlyCommit {

@@ -40,7 +40,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-pub(crate) use early_commit::{EarlyCommit, Reset, Target};
+pub(crate) use early_commit::{EarlyCommit, Target};
 pub(crate) use memory::{Completed, Memory, RowsLeft, TableChecksum};
 pub(crate) use memory::{Doubt, Stop, Write};
 use sha2::{Digest, Sha256};

@@ -56,6 +56,8 @@ impl MigrationSession {
             owes: None,
             forces_unique_checks: false,
             shares_clock: false,
+            is_successor: false,
+            results: Vec::new(),
         };
         if allows_bulk_insert {
             new.prevent_bulk_insert().await?;
@@ -118,14 +120,26 @@ impl MigrationSession {
                 return Ok(open);
             }
         }
-        let open = Self::restore(cx).await?;
+        let mut earlier = cx.plan.statements.iter().take_while(|one| one.index < cx.pass.first_index());
+        let is_successor =
+            earlier.any(|one| one.rows().is_some() || one.source.steps.iter().any(|step| !step.constant));
+        let open = Self { is_successor, ..Self::restore(cx).await? };
+        cx.watcher.fence.clock.follow_session(open.session.node(), open.session.thread_id());
         // A drain must not wait for the migration's own session.
         cx.request.aside.push((cx.nodes.name(cx.nodes.writer), u64::from(open.session.thread_id())));
         Ok(open)
     }
 
-    pub(crate) fn put_back(self, cx: &mut Context<'_>) {
+    pub(crate) fn put_back(mut self, cx: &mut Context<'_>) {
+        self.show_results(&cx.run.reporter);
         cx.session.open = Some(self);
+    }
+
+    /// Closes the session after a failure. What its queries have returned may explain that.
+    pub(crate) async fn end(mut self, cx: &mut Context<'_>) {
+        cx.note_working(None);
+        self.show_results(&cx.run.reporter);
+        self.session.close().await;
     }
 
     async fn restore(cx: &mut Context<'_>) -> Result<Self, ClusterError> {
@@ -210,7 +224,7 @@ pub(crate) async fn run_steps_before_ddl(cx: &mut Context<'_>) -> Result<(), Ans
     }
     let reached = async {
         let mut open = MigrationSession::take(cx).await?;
-        open.run_steps_before(cx.pass, last).await?;
+        open.run_steps_before(cx.pass, last).await.inspect_err(|_| open.show_results(&cx.run.reporter))?;
         open.save(cx).await?;
         open.put_back(cx);
         Ok::<_, ClusterError>(())
@@ -226,7 +240,7 @@ pub(crate) async fn run_trailing_steps(cx: &mut Context<'_>) -> Result<(), Clust
     let passed = plan.passes.last().and_then(|pass| pass.statements.last()).copied().unwrap_or(0);
     if plan.statements.iter().any(|one| one.index > passed && one.source.steps.iter().any(|step| !step.constant)) {
         let mut open = MigrationSession::take(cx).await?;
-        open.advance(plan, usize::MAX, passed).await?;
+        open.advance(plan, usize::MAX, passed).await.inspect_err(|_| open.show_results(&cx.run.reporter))?;
         open.put_back(cx);
     }
     Ok(())

@@ -54,7 +54,10 @@ impl Migration<'_> {
         let (client, mut answer) = (turn.begin(), Ok(Reply::done()));
         match announcement {
             Announcement::Committed(statements) => self.sources.committed(&statements).await,
-            Announcement::Commit(digests) if client.is_some() => self.sources.before_commit(&digests).await,
+            Announcement::Commit { digests, holds_locks } if client.is_some() => {
+                self.sources.note_locks(holds_locks);
+                self.sources.before_commit(&digests).await;
+            }
             Announcement::Filled(digest) if client.is_some() => self.sources.see_uncommitted_fill(&digest).await,
             // Between its changes, a service passes on the ordinary work of an application.
             Announcement::Statement(statement) if client.is_some() && self.command.is_some() => {
@@ -75,7 +78,7 @@ impl Migration<'_> {
                     self.sources.forbid_replays();
                 }
             }
-            Announcement::Commit(_)
+            Announcement::Commit { .. }
             | Announcement::Filled(_)
             | Announcement::Statement(Announced { kind: SentKind::Query, .. }) => {}
             Announcement::Unreadable | Announcement::Statement(_) => self.sources.forbid_replays(),
@@ -101,6 +104,7 @@ impl Migration<'_> {
         signals: &mut Signals,
     ) -> Result<Reply, ClientError> {
         let (dialect, answers) = (statement.dialect, statement.answers.clone());
+        self.sources.note_locks(statement.holds_locks);
         let sent = sent_statement(statement).await;
         let (sql, database, digest) = (sent.sql.clone(), sent.database.clone(), sent.digest.clone());
         let care = self.examine(sent, dialect).await?;

@@ -94,9 +94,8 @@ impl TableLocks {
             let mut on = Vec::from_iter(0..if is_fenced { 0 } else { nodes.len() });
             loop {
                 let creates = |node: &usize| {
-                    Vec::from_iter(
-                        watch.triggers.iter().map(|it| NodeDdl::new(*node, &empty_sql_mode_setup(), &it.create)),
-                    )
+                    let as_sent = watch.triggers.iter().map(|trigger| trigger.as_sent(&empty_sql_mode_setup()));
+                    Vec::from_iter(as_sent.map(|(setup, sql)| NodeDdl::new(*node, &setup, &sql)))
                 };
                 let list = Vec::from_iter(on.iter().flat_map(creates));
                 match Sender::Alone(nodes).on_each_node_unbarred(&list, None).await.map_err(ClusterError::from) {

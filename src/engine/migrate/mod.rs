@@ -64,6 +64,7 @@ mod record;
 mod refusal;
 mod resent;
 mod row_change;
+mod row_way;
 mod rows_left;
 mod shortcut;
 mod sources;
@@ -164,10 +165,6 @@ pub struct Migration<'a> {
     warned: BTreeSet<String>,
     /// The early commits whose transactions the tool has not committed, so far.
     unsettled: Vec<EarlyCommit>,
-    /// By the id of each of those that can be reset.
-    stored: BTreeMap<String, early_commit::Stored>,
-    /// The columns whose fill was reset although clients had written them.
-    inexact_resets: Vec<String>,
     /// How many stalls were announced, under this lease and those before it.
     stalls_announced: usize,
     sources: Sources<'a>,
@@ -303,8 +300,6 @@ impl<'a> Migration<'a> {
             halted,
             warned: BTreeSet::new(),
             unsettled: Vec::new(),
-            stored: BTreeMap::new(),
-            inexact_resets: Vec::new(),
             stalls_announced: 0,
             sources: Sources::new(connector, false),
             has_stored_fingerprints: terms_forget,
@@ -484,9 +479,6 @@ impl<'a> Migration<'a> {
             }
             Request::Stranded(early_commits, _client) => {
                 early_commits.iter().for_each(|early| self.note_unsettled(early.clone()));
-                if Box::pin(self.reset_fills(&early_commits, endpoint, sink, signals)).await {
-                    return None;
-                }
                 // A command may still try again and commit, so its rows are reported at its end.
                 return if self.is_service() {
                     Some(self.end_failed_burst(endpoint, sink, signals).await)

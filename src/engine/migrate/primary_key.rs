@@ -83,26 +83,15 @@ impl Migration<'_> {
             consent: dropped.accepted.clone(),
             ..Request::new(vec![Text::new(Text::OF_A_TOOL, sql)], database)
         };
-        self.roll_back((request, ToolRequest::default()), dropped.sent.clone(), endpoint, sink, signals).await
-    }
-
-    /// Runs the inverse of a statement that the tool has `sent`. The journal then counts that as not run.
-    pub(super) async fn roll_back(
-        &mut self,
-        (request, of_tool): (Request, ToolRequest),
-        sent: Option<String>,
-        endpoint: &Endpoint,
-        sink: &mut dyn Listener,
-        signals: &mut Signals,
-    ) -> Result<(), Failure> {
         let request = Request { aside: self.own_sessions(endpoint).await, ..request };
         let planned = planner::plan(self.connector, self.settings, &request).await?;
         if let Some(refused) = planned.plan.refused().next() {
             return Err(Failure::refused(format!("It cannot be rolled back. {}", refused.why())));
         }
         planner::failure(&planned.findings).map_or(Ok(()), Err)?;
-        let plan = Plan { sent, rolls_back: true, ..planned.plan };
-        let ending = self.apply(plan, endpoint, of_tool, sink, signals).await?;
+        // The journal then counts the tool's statement as not run.
+        let plan = Plan { sent: dropped.sent.clone(), rolls_back: true, ..planned.plan };
+        let ending = self.apply(plan, endpoint, ToolRequest::default(), sink, signals).await?;
         if ending.outcome == Outcome::Done { Ok(()) } else { Err(Failure::new(ending.outcome.code(), ending.text)) }
     }
 }

@@ -272,7 +272,8 @@ pub(super) fn incomplete_run_error(ending: Ending, of_rows: bool) -> ClientError
     let left = ending.left.first().map_or("Nothing was changed.", String::as_str);
     let text =
         if of_rows && ending.outcome.is_final() { format!("{} {left}", ending.text) } else { ending.text.clone() };
-    let failure = Failure::new(ending.outcome.code(), text);
+    let left = ending.left.iter().filter(|_| of_rows && !ending.outcome.is_final());
+    let failure = left.cloned().fold(Failure::new(ending.outcome.code(), text), Failure::hint);
     let question = ending.question.filter(|_| ending.outcome.is_final());
     let values_differ = question.as_ref().is_some_and(|question| question.risk == Risk::KeepClientValues);
     let mut error = ClientError::from(match (ending.outcome.is_final(), of_rows) {

@@ -87,13 +87,17 @@ impl Migration<'_> {
     }
 }
 
-/// The question about a stall, if the policy asks it and `terms` do not answer it. Its id is that of the main table: the
-/// statements and their values differ from start to start.
+/// A commit is known by its main table: the statements and their values differ from start to start.
+pub(super) fn subject_of_commit(table: &str) -> Subject<'static> {
+    Subject::named(&[table])
+}
+
+/// The question about a stall, if the policy asks it and `terms` do not answer it.
 pub(super) fn open_question(stall: &Stall, terms: &Terms, policy: &Policy) -> Option<Inquiry> {
     if stall.is_past || !(policy.confirm_large_write_set || stall.needs_consent) {
         return None;
     }
-    let subject = Subject::named(&[stall.tables.first().map_or("", String::as_str)]);
+    let subject = subject_of_commit(stall.tables.first().map_or("", String::as_str));
     let question = terms.consent.require(Question::new(Risk::LargeWriteSet, &subject, stall.to_string())).err()?;
     Some(Inquiry::new(&subject.id(), "COMMIT", vec![question]))
 }

@@ -36,7 +36,9 @@ pub(crate) use files::corrected::corrects_open_run;
 pub use preflight::{failure, readiness};
 pub use rehearse::{Rehearsed, rehearse};
 pub(super) use row_checks::samples;
-pub(super) use row_count::{ChunkCandidate, child_count_sql, count_matched, rows_examined};
+pub(super) use row_count::{
+    COUNT_TIMEOUT, ChunkCandidate, child_count_sql, count_matched, rows_examined, rows_written_if_few,
+};
 pub use stand_in::StandIn;
 pub(super) use tables::sizes_of;
 pub(crate) use writer::find_writer;

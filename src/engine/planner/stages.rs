@@ -311,7 +311,9 @@ impl<'a> Planning<'a> {
         guards::annotate(self.connector, self.settings, all, tables, analyses).await;
         obstacles.unguardable = guards::why_unguardable(connector, node, all, tables, analyses).await;
         let watched = analyses.iter().flat_map(|analysis| &analysis.backfill.watches).map(WantedWatch::table);
-        let watched = watched.chain(self.choices.late_watches.iter().map(LateWatch::table));
+        let changed = analyses.iter().filter(|it| it.backfill.rows.is_some()).flat_map(|it| &it.effect.tables);
+        let watched = watched.chain(self.choices.late_watches.iter().map(LateWatch::table)).chain(changed);
+        let watched = std::collections::BTreeSet::from_iter(watched).into_iter();
         let objection = |table: &TableName| seen_nodes(all).find_map(|(_, facts)| TableGuards::objection(table, facts));
         obstacles.no_triggers = watched.filter_map(|table| Some((table.clone(), objection(table)?))).collect();
         Ok(())

@@ -13,8 +13,8 @@ use crate::cluster::lease::{DEAD_AFTER, Holder, LeaseRow};
 use crate::cluster::{ClusterError, Connector};
 use crate::config::Settings;
 use crate::failure::Failure;
-use crate::run::RunKind;
 use crate::run::pacing::Wait;
+use crate::run::{Fenced, RunKind};
 
 /// How often the lease is read while an answer is awaited.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -27,6 +27,7 @@ pub(crate) struct Reached {
     pub(crate) has_ended: bool,
     /// Why the run is waiting, if it is.
     pub(crate) waits: Option<Wait>,
+    pub(crate) fences: Vec<Fenced>,
     /// Sentences for the user on which temporary changes stay in the cluster while the run waits.
     pub(crate) meanwhile: Vec<&'static str>,
 }
@@ -86,7 +87,13 @@ impl Control {
         let state = found.and_then(|FoundRun { run, last }| recorded_state(&plan_of(&run)?, last.as_ref()));
         let meanwhile = state.map(|(_, state)| state.in_force_while_waiting()).unwrap_or_default();
         self.journal.close().await;
-        Ok(Some(Reached { run: self.run, has_ended: lease.run.is_none(), waits: lease.waits, meanwhile }))
+        Ok(Some(Reached {
+            run: self.run,
+            has_ended: lease.run.is_none(),
+            waits: lease.waits,
+            fences: lease.fences,
+            meanwhile,
+        }))
     }
 
     /// Asks a waiting run to stop at its checkpoint, and waits until its process has released the lease or died.

@@ -27,6 +27,7 @@ use crate::cluster::{ClusterError, Connector};
 use crate::config::Settings;
 use crate::failure::{ExitCode, Failure};
 use crate::plan::files::planned::{PlannedFile, PlannedFiles};
+use crate::run::Fenced;
 use crate::run::pacing::{Requests, Wait};
 use crate::run::{RunKind, RunState};
 use crate::sql::Values;
@@ -95,7 +96,18 @@ pub(crate) struct Heartbeat {
     pub(crate) is_not_lost: Permit,
 }
 
+/// Tells other commands which fences are up, without waiting for the journal.
+pub(crate) struct FenceNotice(mpsc::WeakSender<Order>);
+
+impl FenceNotice {
+    /// False if the journal is too busy to take it now.
+    pub(crate) fn post(&self, fences: Vec<Fenced>) -> bool {
+        self.0.upgrade().is_some_and(|orders| orders.try_send(Order::SayFences(fences)).is_ok())
+    }
+}
+
 enum Order {
+    SayFences(Vec<Fenced>),
     Begin {
         run: String,
         new: NewRun,
@@ -514,6 +526,10 @@ impl JournalWriter {
         Heartbeat { is_written: self.heartbeat_permit(|beat| matches!(beat, Some(Ok(())))), is_not_lost: self.permit() }
     }
 
+    pub(crate) fn fence_notice(&self) -> FenceNotice {
+        FenceNotice(self.orders.downgrade())
+    }
+
     fn heartbeat_permit(&self, is_held: fn(Option<Result<(), WriteError>>) -> bool) -> Permit {
         // Hold only a weak sender, so that the journal task ends when the writer is dropped.
         let (orders, lost) = (self.orders.downgrade(), self.lost.clone());
@@ -600,6 +616,7 @@ async fn run_journal_task(
                     (journal.beat(token).await, Some(done))
                 }
                 Some(Order::Look { done }) => (journal.poll_requests(token).await, Some(done)),
+                Some(Order::SayFences(fences)) => (journal.publish_fences(token, &fences).await, None),
                 Some(Order::SayWait { wait, hold, done }) => {
                     beats.reset();
                     let said = journal.publish_wait(token, wait.as_ref(), hold).await;

@@ -16,8 +16,8 @@ use crate::cluster::lease::{DEAD_AFTER, LeaseRow};
 use crate::cluster::{ClusterError, Connector};
 use crate::config::Settings;
 use crate::failure::Failure;
-use crate::plan::Plan;
-use crate::run::{Life, OpenRun, Record, RunKind, RunPlan, RunState, Standing, State};
+use crate::plan::{Plan, PlannedStatement};
+use crate::run::{Life, OpenRun, Record, RunKind, RunPlan, RunState, Standing, State, describe_watched};
 use crate::upgrade::taken_out;
 
 /// The interval for polling the lease's heartbeat.
@@ -189,9 +189,17 @@ async fn load_run_details(journal: &mut Journal, run: RunRow, life: Life) -> Res
     let last = journal.last_entry(&run.id).await?;
     let plan = plan_of(&run);
     let recorded = plan.as_ref().and_then(|plan| recorded_state(plan, last.as_ref()));
-    let waits = if life == Life::Alive { journal.lease_of(&run.id).await.ok().and_then(|it| it.waits) } else { None };
+    let lease = if life == Life::Alive { journal.lease_of(&run.id).await.ok() } else { None };
+    let (waits, fences) = lease.map(|lease| (lease.waits, lease.fences)).unwrap_or_default();
+    let left = match plan.as_ref().filter(|plan| life != Life::Alive && plan.statements.iter().any(may_leave_something))
+    {
+        Some(plan) => Box::pin(describe_leftovers(journal, &run.id, plan)).await,
+        None => Vec::new(),
+    };
     Ok(OpenRun {
         waits,
+        fences,
+        left,
         standing: recorded.as_ref().map(|(plan, state)| Standing::of(plan, state)),
         guarded: plan.as_ref().zip(recorded).map(|(plan, (_, state))| guarded_tables(plan, &state)).unwrap_or_default(),
         out_of_service: last.as_ref().map(|last| out_of_service(&run, last)).unwrap_or_default(),
@@ -205,6 +213,20 @@ async fn load_run_details(journal: &mut Journal, run: RunRow, life: Life) -> Res
         started: run.started,
         last_step: last.map(|entry| entry.step),
     })
+}
+
+fn may_leave_something(statement: &PlannedStatement) -> bool {
+    statement.rows().is_some() || !statement.watches.is_empty()
+}
+
+/// The half-done rows and the triggers of a stopped run. What cannot be read is left out, so that the run itself is still shown.
+async fn describe_leftovers(journal: &mut Journal, run: &str, plan: &Plan) -> Vec<String> {
+    let rows = journal.half_done_chunks(run).await.ok().flatten().and_then(|chunks| {
+        let last = plan.statements.iter().rfind(|it| it.rows().is_some_and(|rows| rows.unit == chunks.unit))?;
+        last.rows()?.describe_progress(last.index, &chunks.upto, &chunks.last)
+    });
+    let watched = journal.watched_tables().await.ok().filter(|tables| !tables.is_empty());
+    rows.into_iter().chain(watched.map(|tables| describe_watched(&tables))).collect()
 }
 
 /// The state of an `apply` run as its `last` journal entry records it, with the state machine's view of `plan`.

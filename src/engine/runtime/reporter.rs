@@ -59,6 +59,11 @@ impl<'a> Reporter<'a> {
         self.sink.borrow_mut().event(&event);
     }
 
+    /// Reports an event to the listener alone, because it holds values of rows.
+    pub(crate) fn show(&self, event: Event) {
+        self.sink.borrow_mut().event(&stamped(&self.run, self.elapsed(), event));
+    }
+
     pub(crate) fn hint(&self, text: impl Into<String>) {
         self.report(Event::Hint { node: None, text: text.into() });
     }

@@ -122,6 +122,8 @@ pub struct RowChangeFacts {
     pub deletes: Option<Deletion>,
     /// The client writes that triggers must record or fence before this statement.
     pub watches: Vec<WantedWatch>,
+    /// What the answer `row-by-row` changes about them.
+    pub row_by_row: Option<crate::plan::watch::RowByRow>,
 }
 
 /// What the choice between TOI, RSU and a shadow table needs to know of a statement.

@@ -70,12 +70,12 @@ impl Analysis {
             undermined,
             shape,
             trial,
-            reset,
+            row_by_row,
             runs_trigger,
             reads_other_rows,
             ..
         } = protection;
-        self.backfill.watches = watches;
+        (self.backfill.watches, self.backfill.row_by_row) = (watches, row_by_row);
         let Some(rows) = &mut self.backfill.rows else { return };
         if let Some(table) = undermined.filter(|_| rows.parts.is_some()) {
             self.backfill.whole = Some(format!("its own triggers or cascades change {table}, which it reads"));
@@ -89,7 +89,9 @@ impl Analysis {
         rows.needs_fence = shape.is_none() && self.backfill.watches.iter().any(WantedWatch::is_for_chunks);
         rows.own_isolation |= reads_other_rows && rows.parts.is_some() && !rows.locks_source;
         rows.archives = shape == Some(OnlineShape::Archiving);
-        (rows.uncopied, rows.trial, rows.reset, rows.fires_triggers) = (uncopied, trial, reset, runs_trigger);
+        rows.fills_new_columns = shape == Some(OnlineShape::NewColumns);
+        rows.sweep = shape.and_then(|shape| shape.sweep(&self.source.sql, self.dialect));
+        (rows.uncopied, rows.trial, rows.fires_triggers) = (uncopied, trial, runs_trigger);
     }
 
     /// Makes an INSERT .. SELECT the first half of an archiving, whose chunks need no watch.
@@ -100,6 +102,7 @@ impl Analysis {
             watch.is_for_chunks() || is_of_chunks && watch.from == index
         };
         self.backfill.watches.retain(|watch| !is_own(watch));
+        self.backfill.row_by_row = None;
         if let Some(rows) = &mut self.backfill.rows {
             (rows.needs_fence, rows.uncopied) = (false, None);
             // No row may come or change between the two statements, whatever isolation level the migration has set.
@@ -548,8 +551,10 @@ impl<'c> StatementAnalyzer<'c> {
             routine,
             ..RowWork::default()
         });
-        let protection = self.history.record_row_change(analysis, change.as_ref(), self.catalog);
-        if let (Some(OnlineShape::Archiving), Some(insert)) = (protection.shape, self.analyses.last_mut()) {
+        let last_change = self.analyses.iter().rposition(|it| !matches!(it.effect.kind, Kind::Query));
+        let (before, queries) = self.analyses.split_at_mut(last_change.map_or(0, |at| at + 1));
+        let protection = self.history.record_row_change((analysis, queries), change.as_ref(), self.catalog);
+        if let (Some(OnlineShape::Archiving), Some(insert)) = (&protection.shape, before.last_mut()) {
             insert.begin_archiving();
         }
         analysis.take_protection(protection);

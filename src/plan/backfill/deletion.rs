@@ -38,6 +38,13 @@ impl Deletion {
         1 + self.cascades.iter().map(|cascade| cascade.per_row).sum::<u64>()
     }
 
+    /// Today's rows are not those that the statement will find.
+    pub(crate) fn forget_counts(&mut self) {
+        self.rows = None;
+        self.cascades.iter_mut().for_each(|cascade| cascade.rows = None);
+        self.others.iter_mut().for_each(Self::forget_counts);
+    }
+
     /// The fewest child rows that one transaction must change.
     pub(crate) fn min_cascaded_rows(&self, in_chunks: bool) -> Option<u64> {
         let cascades = self.others.iter().chain([self]).flat_map(|deletion| &deletion.cascades);

@@ -11,6 +11,7 @@ use super::definition_fills::fill_by_definition;
 use super::footprint::{RowFootprint, StoredPrograms};
 use super::implied::{Assignments, implied_changes};
 use super::removals::{Removed, Renames, removed_by};
+use super::shape::OnlineShape;
 use super::targets::Unfilled;
 use super::transactions::tables;
 use crate::ddl::KEPT_PREFIX;
@@ -19,14 +20,13 @@ use crate::ddl::model::{Applied, Catalog, Column, Lookup, Table};
 use crate::dml::{
     Change, Chunks, Selection, UpdateShape, Verb, deletes_only_listed, selects_by_clock, updated_columns,
 };
-use crate::plan::FillReset;
 use crate::plan::facts::TableName;
 use crate::plan::shadow_table::parent_of;
 use crate::plan::watch::moved_columns::ColumnMove;
 use crate::plan::watch::new_column::NewColumn;
 use crate::plan::watch::replay::{Added, Backfill, CatchUp, ColumnName, RowChange, plan_null_replay};
 use crate::plan::watch::source_check::{Chain, plan_checked_replay};
-use crate::plan::watch::wanted::{Purpose, Replayed, WantedWatch, Writes};
+use crate::plan::watch::wanted::{Purpose, Replayed, RowByRow, WantedWatch, Writes};
 use crate::plan::{Analysis, Trial};
 use crate::sql::{Dialect, abridged, quote_name};
 use crate::usage::{Program, Reading, Uses, lower, uses};
@@ -38,7 +38,7 @@ pub(crate) struct RowHistory {
     pub(super) today: Catalog,
     /// The original spelling of each lower-case table name, because a server may be case-sensitive.
     written: BTreeMap<TableName, TableName>,
-    programs: StoredPrograms,
+    pub(super) programs: StoredPrograms,
     pub(super) renames: Renames,
     pub(super) changes: Vec<RowChange>,
     pub(super) groups: Groups,
@@ -67,15 +67,6 @@ pub struct NewNames {
     pub(super) partly_filled: BTreeSet<ColumnName>,
 }
 
-/// Why the chunks of a row change need no fence. `online.rs` has the list.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum OnlineShape {
-    NewColumns,
-    Idempotent,
-    ReplayedCopy,
-    Archiving,
-}
-
 /// What a row change needs so that no write of a client is lost.
 #[derive(Default)]
 pub(crate) struct Protection {
@@ -91,7 +82,7 @@ pub(crate) struct Protection {
     /// Why its chunks need no fence.
     pub(crate) shape: Option<OnlineShape>,
     pub(crate) trial: Trial,
-    pub(crate) reset: Option<FillReset>,
+    pub(crate) row_by_row: Option<RowByRow>,
     pub(crate) runs_trigger: bool,
     /// It, or a trigger, may read another row than the one that it writes.
     pub(crate) reads_other_rows: bool,
@@ -168,17 +159,18 @@ impl RowHistory {
         }
     }
 
-    /// Records a row change, and returns its protection. `catalog` is the schema on which it runs.
+    /// Records a row change, and returns its protection. `catalog` is the schema on which it runs, and `queries` stand
+    /// immediately before it.
     pub(crate) fn record_row_change(
         &mut self,
-        analysis: &Analysis,
+        (analysis, queries): (&Analysis, &[Analysis]),
         change: Option<&Change>,
         catalog: &Catalog,
     ) -> Protection {
         let named = change.map(|change| tables(&change.named, analysis.source.database.as_deref())).unwrap_or_default();
         self.written.extend(named.iter().map(|name| (lower(name), name.clone())));
         let mut new = self.row_change(analysis, change, catalog);
-        new.archives = self.archiving_insert(&new);
+        new.archives = self.archiving_insert((analysis, &new), queries, catalog);
         let parts = analysis.backfill.rows.as_ref().and_then(|rows| rows.parts.as_ref());
         let is_read = |name: &&TableName| {
             let is_changed = new.footprint.side_effects.iter().any(|(table, _)| *table == lower(name));
@@ -205,16 +197,10 @@ impl RowHistory {
         let changed = new.tables.first().map(|table| self.as_written(table));
         let table = changed.as_ref().and_then(|it| catalog.table(Some(&it.database), &it.table).table());
         let table = table.filter(|_| parts.is_some());
-        // No UPDATE takes back the time that the server gives a row, nor a version in its history.
-        let is_stamped = parts.is_some_and(|parts| parts.stamps);
         let mut protection = Protection {
             sets_several: new.sets.len() > 1,
             trial: table.map(|table| self.trial_of(analysis, &new, table, catalog)).unwrap_or_default(),
-            reset: changed
-                .as_ref()
-                .zip(table)
-                .filter(|_| !is_stamped)
-                .and_then(|(name, table)| self.reset_of(&new, name, table)),
+            row_by_row: None,
             runs_trigger: new.footprint.runs_trigger,
             reads_other_rows: new.footprint.runs_trigger || change.is_none_or(|it| it.named.len() > 1),
             reaches_others: !new.footprint.side_effects.is_empty() || new.footprint.read_tables().is_none(),
@@ -226,8 +212,9 @@ impl RowHistory {
         };
         self.unfilled.follow(&new);
         self.push(new);
-        if let Some((parts, table)) = parts.zip(table) {
-            let (shape, watches) = self.online_shape(analysis, parts, table);
+        if let Some(parts) = parts.filter(|_| table.is_some()) {
+            let (shape, watches) = self.online_shape(analysis, parts);
+            protection.row_by_row = self.row_by_row(&watches).filter(|_| shape.is_none());
             protection.watches.extend(watches);
             protection.shape = shape;
         }
@@ -290,10 +277,9 @@ impl RowHistory {
         let parents = |(table, name): (&Arc<Table>, _)| {
             table.foreign_keys.iter().map(|key| lower(&parent_of(name, key))).collect()
         };
-        let is_selected_in_one_table = |change: &Change| {
-            let is_plain = rows.is_some_and(|rows| rows.parts.is_some());
-            is_plain && change.named.len() == 1 + usize::from(change.verb.inserts())
-        };
+        let is_chunkable = rows.is_some_and(|rows| rows.parts.is_some());
+        let is_selected_in_one_table =
+            |change: &Change| is_chunkable && change.named.len() == 1 + usize::from(change.verb.inserts());
         let key = |parts: &Chunks| parts.key.iter().map(|column| column.name.to_lowercase()).collect();
         RowChange {
             statement: analysis.index,
@@ -316,6 +302,9 @@ impl RowHistory {
             transaction: rows.and_then(|rows| rows.transaction),
             walked: rows.and_then(|rows| rows.parts.as_ref()).map(|parts| (lower(&parts.table), key(parts))),
             selection: change.filter(|it| is_selected_in_one_table(it)).and_then(|_| Selection::of(sql, dialect)),
+            condition: change
+                .filter(|it| it.verb != Verb::Update && is_chunkable)
+                .and_then(|_| Selection::of(sql, dialect)),
             archives: None,
             backfill,
             moved,
@@ -516,7 +505,7 @@ impl RowHistory {
         let is_new = |column: &&Column| before.column_by_id(column.id).is_none() && after.name == before.name;
         for column in after.columns.apart_from(&before.columns).filter(is_new) {
             if column.on_update_now {
-                self.unfilled.add_stamped(&table, column);
+                // Each write changes such a column, so no value shows that a client has chosen it.
                 continue;
             }
             self.unfilled.add_column(index, &table, column);

@@ -24,6 +24,7 @@
 //! A new **column** is fenced until it is filled.
 
 mod alike;
+mod archiving;
 mod cascading_parents;
 mod definition_fills;
 mod deletion;
@@ -36,6 +37,7 @@ mod locks;
 mod online;
 pub(super) mod removals;
 mod safe_pairs;
+mod shape;
 mod shared_clock;
 mod source_columns;
 mod sources;
@@ -47,10 +49,10 @@ mod trigger_assignments;
 pub(super) mod trigger_gaps;
 
 pub use history::NewNames;
-pub(crate) use history::OnlineShape;
 pub(super) use history::{Protection, RowHistory};
 pub(super) use locks::fence_locked_tables;
 pub(crate) use locks::locked_tables;
+pub(crate) use shape::OnlineShape;
 pub(crate) use shared_clock::OWN_CLOCK_TEXT;
 pub(crate) use source_columns::SourceColumn;
 pub(super) use transactions::{Transactions, assign_transactions, needs, plan_chunks, tables, write_set_rows};

@@ -6,7 +6,7 @@
 //! | shape | why |
 //! |---|---|
 //! | a fill of columns that the migration has added | no client has used their names, and a fence holds the primary key |
-//! | a DELETE, or an UPDATE that gives the same when it runs twice | a write counts as before or after it, row by row |
+//! | a DELETE, or `SET c = .. WHERE c IS NULL` | it leaves no value that differs from a client's, and last passes find the rows that have moved |
 //! | an INSERT .. SELECT into a new table that can be replayed | the replay makes it a picture of one instant |
 //! | an INSERT .. SELECT, and then a DELETE of the same rows | each chunk does both in one transaction |
 
@@ -14,41 +14,30 @@ use std::collections::BTreeSet;
 
 use super::alike::Group;
 use super::cascading_parents::{Held, cascading_writes};
-use super::history::{OnlineShape, RowHistory};
-use crate::ddl::model::{Column, Table};
-use crate::dml::{Chunks, KeyKind, Selection, Verb, depends_on_set_columns, is_idempotent};
+use super::history::RowHistory;
+use super::shape::OnlineShape;
+use crate::dml::{Chunks, Selection, Verb, null_fill_condition};
 use crate::plan::facts::TableName;
 use crate::plan::watch::replay::{ColumnName, RowChange, changed_condition};
 use crate::plan::watch::source_check::plan_checked_replay;
-use crate::plan::watch::wanted::{Purpose, WantedWatch, Writes};
-use crate::plan::{Analysis, FillReset, Replay};
-use crate::sql::quote_name;
+use crate::plan::watch::wanted::{Purpose, RowByRow, WantedWatch, Writes};
+use crate::plan::{Analysis, Replay};
 use crate::usage::lower;
 
 impl RowHistory {
-    /// The shape of the last row change, which can run in these `chunks` on its `table`, and the watches that it needs in chunks.
-    pub(super) fn online_shape(
-        &self,
-        analysis: &Analysis,
-        chunks: &Chunks,
-        table: &Table,
-    ) -> (Option<OnlineShape>, Vec<WantedWatch>) {
+    /// The shape of the last row change, which can run in these `chunks`, and the watches that it needs in chunks.
+    pub(super) fn online_shape(&self, analysis: &Analysis, chunks: &Chunks) -> (Option<OnlineShape>, Vec<WantedWatch>) {
         let Some(change) = self.changes.last() else { return (None, Vec::new()) };
-        let is_changed = |name: &str| {
-            let is_implied = change.implied.contains(&(lower(&chunks.table), name.to_lowercase()));
-            let sets = Vec::from_iter(change.sets.iter().cloned());
-            is_implied || table.column(name).is_some_and(|column| depends_on_set_columns(column, &sets, table))
-        };
         let shape = match change.verb {
             Some(Verb::Delete) if change.archives.is_some() => OnlineShape::Archiving,
-            Some(Verb::Delete) => OnlineShape::Idempotent,
+            Some(Verb::Delete) => OnlineShape::Deletion,
             Some(Verb::Update) if self.divides_rows_with_tool(change) => return (None, self.fences_for_chunks(change)),
             Some(Verb::Update) if self.fills_new_columns(change) => OnlineShape::NewColumns,
             Some(Verb::Update)
-                if !self.unfilled.is_stamped_by(change)
-                    && is_idempotent(&analysis.source.sql, analysis.dialect, chunks.shown.as_deref(), &is_changed) =>
+                if let Some(stores) =
+                    null_fill_condition(&analysis.source.sql, analysis.dialect, chunks.shown.as_deref()) =>
             {
-                OnlineShape::Idempotent
+                OnlineShape::Nulls(stores)
             }
             _ => {
                 let replay = change.moved.as_ref().and_then(|_| self.replay_after_last(|it| it.copies.is_some()));
@@ -58,7 +47,7 @@ impl RowHistory {
                 };
             }
         };
-        let mut watches = self.fences_on_key(change, chunks, shape);
+        let mut watches = if shape == OnlineShape::NewColumns { self.fences_on_key(change) } else { Vec::new() };
         if let Some(first) = self.dividing_fill() {
             let fences = || self.complete_fences(&change.tables, first, change.statement, &Purpose::Reliance);
             watches.extend(self.replay_after_last(|_| true).unwrap_or_else(fences));
@@ -66,18 +55,15 @@ impl RowHistory {
         (Some(shape), watches)
     }
 
-    /// The chunks pass a row whose primary key a client changes, or meet it twice. A fill would leave such a row empty. The other
-    /// shapes take it for a new row, unless the key is a natural one, which clients do change, or a trigger would fire twice.
-    fn fences_on_key(&self, change: &RowChange, chunks: &Chunks, shape: OnlineShape) -> Vec<WantedWatch> {
-        let is_surrogate = matches!(chunks.key.as_slice(), [only] if only.kind == KeyKind::Number);
-        let fires_twice = change.verb == Some(Verb::Update) && change.footprint.runs_trigger;
-        let fills_too = change.written_columns().any(|place| self.added.contains_key(&place));
-        let is_held = match shape {
-            OnlineShape::NewColumns => true,
-            OnlineShape::Idempotent => !is_surrogate || fires_twice || fills_too,
-            OnlineShape::ReplayedCopy | OnlineShape::Archiving => false,
-        };
-        let Some(fence) = self.watch_for_walked_key(change).filter(|_| is_held) else { return Vec::new() };
+    /// What the answer `row-by-row` does to the last row change, whose chunks need these `fences`.
+    pub(super) fn row_by_row(&self, fences: &[WantedWatch]) -> Option<RowByRow> {
+        let change = self.changes.last().filter(|_| !fences.is_empty())?;
+        Some(RowByRow { lifted: fences.to_vec(), on_key: self.fences_on_key(change) })
+    }
+
+    /// The chunks would pass a row whose primary key a client changes, or meet it twice.
+    fn fences_on_key(&self, change: &RowChange) -> Vec<WantedWatch> {
+        let Some(fence) = self.watch_for_walked_key(change) else { return Vec::new() };
         let fence = WantedWatch { purpose: Purpose::Key { loses_source: false }, ..fence };
         let parents = self.fences_on_cascading_key(&fence, change);
         [vec![fence], parents].concat()
@@ -91,27 +77,6 @@ impl RowHistory {
 
     pub(super) fn fills_new_columns(&self, change: &RowChange) -> bool {
         !change.sets.is_empty() && change.written_columns().all(|place| self.added.contains_key(&place))
-    }
-
-    /// The number of the INSERT .. SELECT that has just copied exactly the rows which `delete` removes.
-    pub(super) fn archiving_insert(&self, delete: &RowChange) -> Option<usize> {
-        let insert = self.changes.last().filter(|it| it.copies_rows && it.statement + 1 == delete.statement)?;
-        let (source, _) = delete.walked.as_ref().filter(|_| insert.walked == delete.walked)?;
-        let is_same = insert.selection.as_ref()?.has_same_condition(delete.selection.as_ref()?);
-        // In chunks, each would see what the other has done to earlier rows.
-        let meets = |one: &RowChange, other: &RowChange| {
-            let mut written = one.footprint.side_effects.iter().map(|(table, _)| table);
-            written.any(|it| it == source || insert.tables.contains(it) || other.footprint.reads(it, None).is_some())
-        };
-        let is_alone = |it: &RowChange| it.transaction.is_none() && it.footprint.opaque.is_empty();
-        // A trigger of the archive could read the source, which earlier chunks have thinned.
-        let is_independent = !insert.footprint.runs_trigger
-            && !meets(insert, delete)
-            && !meets(delete, insert)
-            && !insert.tables.contains(source)
-            && insert.tables.iter().all(|archive| delete.footprint.reads(archive, None).is_none());
-        (delete.verb == Some(Verb::Delete) && is_same && is_alone(insert) && is_alone(delete) && is_independent)
-            .then_some(insert.statement)
     }
 
     /// The replay that ends the last row change, if it has one that `is_wanted`.
@@ -245,22 +210,6 @@ impl RowHistory {
             fenced: Writes { insert, update, delete: None },
             replay: None,
         })
-    }
-
-    /// How a first fill of new columns is taken back. A client's value must be told from their defaults.
-    pub(super) fn reset_of(&self, change: &RowChange, name: &TableName, table: &Table) -> Option<FillReset> {
-        let is_first = self.unfilled.columns_of(change).count() == change.sets.len();
-        if !(is_first && self.fills_new_columns(change)) || change.footprint.runs_trigger {
-            return None;
-        }
-        let initial = |place: ColumnName| Some((quote_name(&place.1), self.added.get(&place)?.reset_value()?));
-        let values: Vec<_> = change.written_columns().map(initial).collect::<Option<_>>()?;
-        let kept = |column: &Column| column.on_update_now.then(|| format!("{0} = {0}", quote_name(&column.name)));
-        let assignments = values.iter().map(|(column, value)| format!("{column} = {value}"));
-        let assignments = Vec::from_iter(assignments.chain(table.columns.iter().filter_map(kept)));
-        let sql = format!("UPDATE {} SET {}", name.quoted(), assignments.join(", "));
-        let columns = Vec::from_iter(change.written_columns().filter_map(|it| Some(self.added.get(&it)?.replayed())));
-        columns.iter().all(|column| !column.defaults.is_empty()).then_some(FillReset { sql, columns })
     }
 }
 

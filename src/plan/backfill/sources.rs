@@ -40,8 +40,14 @@ impl RowHistory {
             };
             let readers = self.groups.reading(self.renames.names_of(&removed.table).into_iter());
             let exposed = readers.filter(|group| exposure(group.members[0]).is_some());
+            // Children are archived before their parents. What the first archiving has copied is gone from its source by then.
+            let is_archived = move |at: &usize| {
+                later.is_some_and(|later| later.verb == Some(Verb::Delete))
+                    && self.changes.get(at + 1).is_some_and(|next| next.archives == Some(self.changes[*at].statement))
+            };
             BTreeSet::from_iter(exposed.flat_map(|group| group.members.iter().copied()))
                 .into_iter()
+                .filter(move |at| !is_archived(at))
                 .filter_map(exposure)
         })
     }

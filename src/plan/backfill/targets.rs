@@ -3,7 +3,7 @@
 //! A column or table that the migration has just made can be written by clients at once. Such a write can only have come after
 //! the migration, so the backfill must not overwrite it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use crate::ddl::model::Column;
 use crate::plan::facts::TableName;
@@ -16,22 +16,11 @@ use crate::sql::quote_name;
 pub(super) struct Unfilled {
     columns: BTreeMap<ColumnName, NewColumn>,
     tables: BTreeMap<TableName, usize>,
-    /// The added columns with ON UPDATE. Each write changes them, so no value shows that a client has chosen it.
-    stamped: BTreeSet<ColumnName>,
 }
 
 impl Unfilled {
     pub(super) fn add_column(&mut self, index: usize, table: &TableName, column: &Column) {
         self.columns.insert((table.clone(), column.name.to_lowercase()), NewColumn::new(index, column.clone()));
-    }
-
-    pub(super) fn add_stamped(&mut self, table: &TableName, column: &Column) {
-        self.stamped.insert((table.clone(), column.name.to_lowercase()));
-    }
-
-    /// Whether a row change sets an added column with ON UPDATE. Chunks would overwrite what clients have stored there.
-    pub(super) fn is_stamped_by(&self, change: &RowChange) -> bool {
-        change.written_columns().any(|place| self.stamped.contains(&place))
     }
 
     pub(super) fn note_default(&mut self, place: &ColumnName, definition: &Column) {
@@ -45,7 +34,6 @@ impl Unfilled {
         Self {
             columns: self.columns.iter().map(|(place, column)| (place.clone(), column.as_added_before())).collect(),
             tables: self.tables.keys().map(|table| (table.clone(), 0)).collect(),
-            stamped: self.stamped.clone(),
         }
     }
 
@@ -70,7 +58,7 @@ impl Unfilled {
     /// Forgets what a row change may have written.
     pub(super) fn follow(&mut self, change: &RowChange) {
         if change.verb.is_none() || !change.footprint.opaque.is_empty() {
-            *self = Self { stamped: std::mem::take(&mut self.stamped), ..Self::default() };
+            *self = Self::default();
         }
         if change.sets.is_empty() || change.footprint.runs_trigger || !change.footprint.side_effects.is_empty() {
             change.footprint.written_tables().into_iter().for_each(|table| self.forget(table, None));

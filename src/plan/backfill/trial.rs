@@ -28,7 +28,7 @@ impl RowHistory {
         };
         let draws_numbers = tokens(sql, dialect).iter().any(|token| token.is_any(sql, &SEQUENCE_WORDS));
         let why = match change.verb {
-            _ if !overwrites || change.archives.is_some() => return Trial::IfHarmless,
+            _ if !overwrites => return Trial::IfHarmless,
             Some(Verb::Insert | Verb::Replace) => "the rows of one chunk can replace those of another",
             _ if draws_numbers || footprint.outlasts_rollback => {
                 "it uses a sequence or a trigger's variable, which ROLLBACK does not reset"

@@ -4,6 +4,7 @@ mod cost;
 mod row_change;
 mod size;
 mod verdict;
+mod write_sets;
 
 use std::collections::BTreeMap;
 
@@ -11,6 +12,7 @@ use cost::{estimate_row_change, estimate_schema_change, job_on, node_seconds, pr
 use row_change::{IN_TRANSACTION, is_large};
 use size::{Size, count_added_rows, size};
 use verdict::verdict;
+use write_sets::WriteSet;
 
 use super::analyze::data_loss;
 use super::estimate::work::WorkKind;
@@ -32,6 +34,9 @@ use crate::reason_code::ReasonCode;
 /// Chooses a method for every statement, and groups the statements into passes.
 pub fn build(mut analyses: Vec<Analysis>, situation: &Situation<'_>) -> Plan {
     count_added_rows(&mut analyses, situation);
+    let chosen = |it: &mut Analysis| watch::RowByRow::take_if_chosen(it, situation).then_some(it.index);
+    let row_by_row = Vec::from_iter(analyses.iter_mut().filter_map(chosen));
+    let write_sets = WriteSet::of_each_transaction(&analyses, situation);
     let watching: Vec<Analysis> =
         analyses.iter().filter(|analysis| !analysis.backfill.watches.is_empty()).cloned().collect();
     let late = watch::late_planning::placed(&analyses, situation);
@@ -52,6 +57,10 @@ pub fn build(mut analyses: Vec<Analysis>, situation: &Situation<'_>) -> Plan {
         .zip(decisions)
         .map(|(analysis, decision)| planned(analysis, decision, situation))
         .collect();
+    write_sets.iter().for_each(|write_set| write_set.attach(&mut statements));
+    for statement in statements.iter_mut().filter(|it| row_by_row.binary_search(&it.index).is_ok()) {
+        statement.reasons.extend(statement.is_decided_by(ReasonCode::InChunks).then(watch::RowByRow::reason));
+    }
     swaps::attach(shadow_tables, &mut statements);
     index_roll::add_estimates_and_notes(&copy_times, &mut statements);
     add_cut_over_stalls(&mut statements, situation);

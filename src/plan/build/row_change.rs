@@ -66,11 +66,9 @@ pub(super) fn decide_row_change(analysis: &Analysis, size: Size, situation: &Sit
                 Some(why) => why,
                 None => IN_TRANSACTION,
             };
-            let text = format!(
-                "It may change up to {rows} rows in one transaction, and the whole cluster would wait. It cannot run in chunks: \
-                 {why}."
-            );
-            Decision::asking(Question::new(Risk::LargeWriteSet, &subject, text))
+            let text = format!("It may change up to {rows} rows in one transaction, and the whole cluster would wait.");
+            let question = Question::new(Risk::LargeWriteSet, &subject, text);
+            Decision::asking(question.safer(format!("It cannot run in chunks: {why}.")))
         }
         many if divided && !few && (many.is_some() || expected > Some(most)) => {
             if let Some(Trial::Impossible(why)) = work.map(|rows| &rows.trial)
@@ -99,9 +97,7 @@ pub(super) fn decide_row_change(analysis: &Analysis, size: Size, situation: &Sit
             let text = "It changes rows on one node in service, exactly once; they replicate by themselves.";
             let mut in_place = decision(Method::Rows, ReasonCode::RowsInPlace, text);
             if let Some(why) = analysis.backfill.whole.as_ref().filter(|_| expected > Some(MIN_CHUNK_ROWS)) {
-                let text = format!(
-                    "It is one transaction, and fails if clients keep writing its rows. It cannot run in chunks: {why}."
-                );
+                let text = format!("It is one transaction. It cannot run in chunks: {why}.");
                 in_place.reasons.push(Reason::new(ReasonCode::NotChunked, text));
             }
             in_place

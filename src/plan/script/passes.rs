@@ -144,8 +144,8 @@ impl Script<'_> {
             }
             PassStep::GuardLocally(statement, guards) => {
                 for trigger in &guards.local {
-                    let line =
-                        ScriptLine::new(Route::Local, GUARD_COMMENT, &trigger.create).with_setup(&setup(statement));
+                    let (setup, sql) = trigger.as_sent(&setup(statement));
+                    let line = ScriptLine::new(Route::Local, GUARD_COMMENT, &sql).with_setup(&setup);
                     self.add(line.with_run_time_note("Which node is the last. That one needs none."));
                 }
             }
@@ -291,7 +291,8 @@ impl Script<'_> {
         const ORDER_NOTE: &str = "A PRECEDES clause, if the table has an AFTER trigger of its own for this event.";
         // All lines are made first, because the graph follows each line that is added.
         let lines = Vec::from_iter(objects.iter().map(|object| {
-            let line = ScriptLine::new(route, why, &object.create).with_setup(setup);
+            let (setup, sql) = object.as_sent(setup);
+            let line = ScriptLine::new(route, why, &sql).with_setup(&setup);
             if self.may_precede_another(object) { line.with_run_time_note(ORDER_NOTE) } else { line }
         }));
         lines.into_iter().for_each(|line| self.add(line));

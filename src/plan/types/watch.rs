@@ -124,6 +124,6 @@ pub struct ReplayedUpdate {
 pub enum IfWritten {
     /// Such writes would be lost, or be wrong.
     Harm { table: TableName, question: Question },
-    /// A fence rejects them, perhaps for longer than `max_stall`. The `advice` is a way to the same end without one.
-    LongFence { table: TableName, advice: String },
+    /// A fence rejects them, perhaps for longer than `max_stall`. The `advice` is a way to the same end without one, or empty.
+    LongFence { table: TableName, advice: String, or_row_by_row: bool },
 }

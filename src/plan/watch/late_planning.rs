@@ -60,7 +60,7 @@ pub(in crate::plan) fn attach(
         }
         if let Some(statement) = within.last_mut().filter(|last| last.method() != Method::Refuse) {
             statement.reasons.extend(earlier.is_none().then(|| wanted.fence_reason()));
-            statement.if_written.extend(wanted.questions_on(&watch, &statement.source, situation));
+            statement.if_written.extend(wanted.questions_on(&watch, statement, situation));
             statement.watches.push(Watch { earlier, ..watch });
         }
     }

@@ -10,6 +10,7 @@ pub(super) mod new_column;
 pub(super) mod questions;
 mod reasons;
 pub(super) mod replay;
+mod row_by_row;
 pub(super) mod source_check;
 pub(super) mod triggers;
 pub(super) mod wanted;
@@ -19,5 +20,5 @@ pub(crate) use source_check::SourceCheck;
 pub(crate) use triggers::{
     RecordTable, WRITTEN_KEYS_COLUMNS, WRITTEN_KEYS_TABLE, WatchRecord, reject, reject_only_handlers,
 };
-pub use wanted::WantedWatch;
+pub use wanted::{RowByRow, WantedWatch};
 pub(super) use write_watch::attach_watches;

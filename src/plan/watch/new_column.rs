@@ -51,12 +51,6 @@ impl NewColumn {
         assignable_default(&self.first)
     }
 
-    /// The same for a reset, which only assigns it. So a literal that does not compare reliably will do.
-    pub(in crate::plan) fn reset_value(&self) -> Option<String> {
-        let is_literal = matches!(self.first.default, ColumnDefault::Literal(_));
-        self.initial_value().or_else(|| portable_default(&self.first).filter(|_| is_literal))
-    }
-
     /// A WHERE condition that no client has written the column. `None` unless it is certain to match the rows that were there.
     /// `shown` qualifies the column.
     pub(in crate::plan) fn exact_unwritten_condition(&self, shown: &str) -> Option<String> {

@@ -45,7 +45,7 @@ impl Plan {
         let question = |at: usize, question: &IfWritten| match question {
             IfWritten::Harm { table, question } => Some((at, table.clone(), 0.0, question.clone())),
 
-            IfWritten::LongFence { table, advice } => {
+            IfWritten::LongFence { table, advice, or_row_by_row } => {
                 let time = fenced.get(table)?.unwrap_or(f64::INFINITY);
                 let how_long = match time.is_finite() {
                     true => format!("about {}", seconds(time)),
@@ -57,8 +57,11 @@ impl Plan {
                     seconds(limit)
                 );
                 let subject = self.statements[at].source.subject().on(table);
-                let question =
-                    Question::new(Risk::WritesRejected, &subject, text).safer(format!("To stay online: {advice}"));
+                let mut question = Question::new(Risk::WritesRejected, &subject, text);
+                if !advice.is_empty() {
+                    question = question.safer(format!("To stay online: {advice}"));
+                }
+                question.opposite = or_row_by_row.then_some(Risk::RowByRow);
                 (time > limit && !self.accepted.answers(&question)).then(|| (at, table.clone(), time, question))
             }
         };

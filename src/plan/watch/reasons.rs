@@ -4,7 +4,7 @@ use super::wanted::{Purpose, WantedWatch, Writes};
 use super::write_watch::is_stretched;
 use crate::consent::{Question, Risk};
 use crate::ddl::Reason;
-use crate::plan::{IfWritten, PlannedStatement, Situation, StatementSource, Watch};
+use crate::plan::{IfWritten, PlannedStatement, Situation, Watch};
 use crate::reason_code::ReasonCode;
 
 impl WantedWatch {
@@ -42,6 +42,7 @@ impl WantedWatch {
         let always = is_long || matches!(risk, Risk::LockReleased | Risk::ForeignKeyGap);
         let Some(statement) = within.last_mut() else { return };
         let question = Question::new(risk, &statement.source.subject().on(table), format!("{harm} {why}"));
+        let question = if self.may_run_row_by_row(statement) { question.or(Risk::RowByRow) } else { question };
         let Some(question) = situation.open(question.safer("Stop the writers first.")) else { return };
         match always {
             true => statement.ask(question),
@@ -53,7 +54,7 @@ impl WantedWatch {
     pub(super) fn questions_on(
         &self,
         watch: &Watch,
-        last: &StatementSource,
+        last: &PlannedStatement,
         situation: &Situation<'_>,
     ) -> Vec<IfWritten> {
         let Self { table, from, .. } = self;
@@ -62,7 +63,7 @@ impl WantedWatch {
             let text = format!(
                 "Clients see {table} before it is filled, and an UPDATE of a row that is not there yet changes nothing."
             );
-            let question = Question::new(Risk::CopiedMeanwhile, &last.subject().on(table), text)
+            let question = Question::new(Risk::CopiedMeanwhile, &last.source.subject().on(table), text)
                 .safer("Fill it under a new name, and rename it afterwards.");
             questions
                 .extend(situation.open(question).map(|question| IfWritten::Harm { table: table.clone(), question }));
@@ -72,10 +73,7 @@ impl WantedWatch {
             Purpose::Lock => return Vec::new(),
 
             Purpose::Target { .. } => "Fill it under a new name, and swap the names in one later statement.".to_owned(),
-            Purpose::Chunks => "Compute the values into a new column, and let that take the old one's name in one later ALTER TABLE. \
-                 Or copy the rows of one table into a new table of the same database, with an index on their primary key. To \
-                 archive rows, follow the INSERT .. SELECT with a DELETE that has the same WHERE."
-                .to_owned(),
+            Purpose::Chunks => String::new(),
             Purpose::Reliance => format!("Do the work of statement {from} and of this one in one statement."),
             Purpose::NewValues => "Add the column with the default NULL, and fill it in one UPDATE.".to_owned(),
             Purpose::TriggerGap => "Keep the trigger until CREATE OR REPLACE TRIGGER replaces it.".to_owned(),
@@ -86,9 +84,15 @@ impl WantedWatch {
             ),
             _ => "Let the application stop using the source first, and remove that in a later migration.".to_owned(),
         };
+        let long_fence =
+            IfWritten::LongFence { table: table.clone(), advice, or_row_by_row: self.may_run_row_by_row(last) };
+        questions.extend(watch.rejects_ordinary_writes().then_some(long_fence));
         questions
-            .extend(watch.rejects_ordinary_writes().then(|| IfWritten::LongFence { table: table.clone(), advice }));
-        questions
+    }
+
+    /// Whether the answer `row-by-row` would take this fence away from its `last` statement.
+    fn may_run_row_by_row(&self, last: &PlannedStatement) -> bool {
+        self.is_for_chunks() && last.rows().is_some_and(|rows| rows.needs_fence)
     }
 
     pub(super) fn replay_reason(&self) -> Reason {

@@ -65,6 +65,8 @@ pub(in crate::plan) struct RowChange {
     pub(in crate::plan) walked: Option<(TableName, Vec<String>)>,
     /// The rows that it takes, where it can run in chunks and reads only their table.
     pub(in crate::plan) selection: Option<Selection>,
+    /// The same for an INSERT .. SELECT or a DELETE whose subqueries may read other tables.
+    pub(in crate::plan) condition: Option<Selection>,
     /// For a DELETE: the number of the INSERT .. SELECT before it, if that copies exactly its rows.
     pub(in crate::plan) archives: Option<usize>,
     /// How to run this UPDATE again on just the rows that clients write after it. `None` if it cannot be restricted to those.

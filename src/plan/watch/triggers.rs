@@ -7,7 +7,7 @@ use crate::dml::Chunks;
 use crate::plan::facts::TableName;
 use crate::plan::method::temporary_names::wait_at_streaming_gate;
 use crate::plan::{GuardObject, OWN_SESSION_VARIABLE, Replay};
-use crate::sql::quote_name;
+use crate::sql::{quote_name, quote_text};
 
 /// The table in the journal's database into which the triggers write.
 pub(crate) const WRITTEN_KEYS_TABLE: &str = "written_key";
@@ -37,6 +37,8 @@ pub(crate) enum WatchRecord {
     Digests,
     /// What shows whether writes can have passed the triggers.
     Signs,
+    /// When the table was last written before a stopped run took the triggers away.
+    LastWrite,
 }
 
 impl WatchRecord {
@@ -51,6 +53,7 @@ impl WatchRecord {
             Self::Kept => " accepted",
             Self::Digests => " start",
             Self::Signs => " signs",
+            Self::LastWrite => " last",
         };
         format!("{watch}{suffix}")
     }
@@ -179,7 +182,8 @@ pub(in crate::plan) fn triggers_on_copies(records: RecordTable<'_>, copies: &Chu
     [("INSERT", &["NEW."][..]), ("UPDATE", &["OLD.", "NEW."]), ("DELETE", &["OLD."])].map(trigger).into()
 }
 
-/// A trigger that runs `steps` for each write of a client that meets the condition.
+/// A trigger that runs `steps` for each write of a client that meets the condition. One that a dump has taken into a database of
+/// another name does nothing.
 fn after_trigger(
     table: &TableName,
     (watch, role, event): (&str, &str, &str),
@@ -190,11 +194,12 @@ fn after_trigger(
     let name = format!("{watch}_{role}{}", event.to_ascii_lowercase());
     let create = format!(
         "CREATE OR REPLACE TRIGGER {}.{} AFTER {event} ON {} FOR EACH ROW BEGIN {handlers} {} \
-         IF {OWN_SESSION_VARIABLE} IS NULL AND ({condition}) THEN {steps} END IF; END",
+         IF {OWN_SESSION_VARIABLE} IS NULL AND DATABASE() = {} AND ({condition}) THEN {steps} END IF; END",
         quote_name(&table.database),
         quote_name(&name),
         table.quoted(),
         wait_at_streaming_gate(),
+        quote_text(&table.database),
     );
     GuardObject { database: table.database.clone(), name, create }
 }

@@ -82,6 +82,15 @@ pub struct WantedWatch {
     pub(in crate::plan) replay: Option<Replayed>,
 }
 
+/// The fences that a row change trades for one on its primary key, if the user does without its atomicity.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RowByRow {
+    /// Those of its watches that only make its chunks equal the statement at one instant.
+    pub(in crate::plan) lifted: Vec<WantedWatch>,
+    /// Without these, a row whose key a client changes would be changed twice, or not at all.
+    pub(in crate::plan) on_key: Vec<WantedWatch>,
+}
+
 /// A backfill that is run again on the rows that clients write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in crate::plan) struct Replayed {

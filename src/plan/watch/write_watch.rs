@@ -56,6 +56,16 @@ pub(crate) fn attach_watches(analyses: &[Analysis], planned: &mut [PlannedStatem
             granted.extend(wanted.granted(number, analysis, within));
         }
     }
+    // `resume` may get the answer `row-by-row` for a statement that keeps losing.
+    for analysis in analyses {
+        let on_key = analysis.backfill.row_by_row.as_ref().and_then(|trade| trade.on_key.first());
+        if let (Some(wanted), Some(within)) = (on_key, planned.get_mut(analysis.index - 1..analysis.index))
+            && wanted.is_needless(within, &granted)
+            && wanted.objection(within, situation).is_none()
+        {
+            wanted.keep_on_standby(usize::MAX - 2, within, situation);
+        }
+    }
     drop_covered_replays(&mut granted);
     let checked = granted.iter().filter(|it| it.is_recomputed()).map(|it| (it.wanted.table.clone(), it.wanted.until));
     let checked = Vec::from_iter(checked);
@@ -69,6 +79,21 @@ pub(crate) fn attach_watches(analyses: &[Analysis], planned: &mut [PlannedStatem
         };
         watch.attach(records, &mut planned[watch.wanted.from - 1..watch.wanted.until], situation);
     }
+    planned.iter_mut().for_each(|statement| keep_fence_for_conflicts(statement, situation));
+}
+
+/// Notes the tables that are fenced if a row change keeps losing against clients, unless its chunks have a fence that serves.
+fn keep_fence_for_conflicts(statement: &mut PlannedStatement, situation: &Situation<'_>) {
+    let Execution::Rows { rows } = &mut statement.execution else { return };
+    if rows.needs_fence || rows.lists_its_rows() || !situation.policy.allows(Strategy::Guards) {
+        return;
+    }
+    // A view has no rows of its own, and can have no trigger.
+    let is_possible = |table: &&TableName| {
+        situation.sizes.get(*table).is_some_and(|facts| facts.rows.is_some())
+            && !situation.no_triggers.contains_key(*table)
+    };
+    rows.standby_fence = statement.effect.tables.iter().filter(is_possible).cloned().collect();
 }
 
 /// The fill of a new table needs no replay of its own if one that ends later covers it.
@@ -135,7 +160,8 @@ impl Granted {
                 statement.reasons.push(reason);
             }
         }
-        statement.if_written.extend(wanted.questions_on(&watch, &statement.source, situation));
+        let questions = wanted.questions_on(&watch, statement, situation);
+        statement.if_written.extend(questions);
         statement.watches.push(watch);
     }
 }
@@ -191,18 +217,27 @@ impl WantedWatch {
         within.iter().filter(is_between).filter(checks_it).map(|one| one.index).collect()
     }
 
-    /// Notes a fence for chunks that the plan does not expect. A wrong estimate, or conflicts with clients, can still call for it.
+    /// Notes a fence for chunks that the plan does not expect. A wrong estimate can still call for it.
     fn keep_on_standby(&self, number: usize, within: &mut [PlannedStatement], situation: &Situation<'_>) {
         let is_possible = self.objection(within, situation).is_none();
-        let [PlannedStatement { execution: Execution::Rows { rows }, .. }] = within else { return };
+        let rows = match within {
+            [PlannedStatement { execution: Execution::Rows { rows }, .. }] => rows,
+            [.., PlannedStatement { execution: Execution::Rows { rows }, .. }]
+                if self.purpose == Purpose::NewValues =>
+            {
+                rows
+            }
+            _ => return,
+        };
         match self.purpose {
             Purpose::Key { loses_source: false } if is_possible => {
                 let Watch { name, table, triggers, .. } = self.watch(number, None, Some(situation.home));
                 rows.key_fence = Some(KeyFence { name, table, triggers });
             }
-            Purpose::Key { loses_source: false } | Purpose::Chunks => {
+            Purpose::Key { loses_source: false } | Purpose::Chunks | Purpose::NewValues => {
                 rows.needs_fence = true;
-                rows.standby_fence.extend(is_possible.then(|| self.table.clone()));
+                let is_new = is_possible && !rows.standby_fence.contains(&self.table);
+                rows.standby_fence.extend(is_new.then(|| self.table.clone()));
             }
             Purpose::Cascade { ref into } => {
                 // The fence on a key would not see the cascade, so the table gets a complete one.

@@ -113,6 +113,9 @@ pub fn words(event: &Stamped, style: Style) -> Option<Line> {
             log(format!("{} changed in {seconds:.2} s, in {}", count(rows, "row"), count(chunks, "chunk")))
         }
         Event::RowsFinished { rows, seconds, .. } => log(format!("{} changed in {seconds:.2} s", count(rows, "row"))),
+        Event::QueryResult { statement, rows, .. } => {
+            log(format!("statement {statement} returns {}", count(&rows.len(), "row")))
+        }
         Event::Verified { nodes, .. } => log(format!("{}  {}", nodes.join(" "), style.good("equal, as planned"))),
         Event::ComparingRows { text, .. } | Event::CheckingIndexes { text } => progress(text.clone()),
         Event::RowsCompared { text, .. } | Event::IndexesChecked { text, .. } => log(text.clone()),
@@ -131,6 +134,18 @@ pub fn words(event: &Stamped, style: Style) -> Option<Line> {
         Event::Upgrade { event: UpgradeEvent::JoinProgress { .. }, node, text } => progress(about(node, text)),
         Event::Hint { node, text } | Event::Upgrade { node, text, .. } => log(about(node, text)),
     }
+}
+
+/// The result of a query as the plain client prints it for a script: a line for the names and for each row, with tabs between the
+/// values. Without rows it prints nothing.
+pub(crate) fn query_result(columns: &[String], rows: &[Vec<Option<String>>]) -> String {
+    let line = |values: Vec<&str>| {
+        let escaped = |value: &str| value.replace('\\', "\\\\").replace('\t', "\\t").replace('\n', "\\n");
+        Vec::from_iter(values.into_iter().map(|value| page(&escaped(value)))).join("\t") + "\n"
+    };
+    let head = rows.first().map(|_| line(columns.iter().map(String::as_str).collect()));
+    let body = rows.iter().map(|row| line(row.iter().map(|value| value.as_deref().unwrap_or("NULL")).collect()));
+    head.into_iter().chain(body).collect()
 }
 
 pub(crate) fn one_line(sql: &str) -> String {

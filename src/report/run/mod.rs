@@ -15,7 +15,7 @@ pub(crate) use deploy::{statement_line, summary as deploy_summary};
 pub use history::{NodeSeconds, PastRun, PastStatement, history};
 pub(crate) use history::{ToolStatement, tool_statements};
 pub(crate) use human::{
-    COPY_PROVEN, comparison_summary, hang, headline, matters_after_run, next_step, one_line, rows_so_far,
+    COPY_PROVEN, comparison_summary, hang, headline, matters_after_run, next_step, one_line, query_result, rows_so_far,
 };
 pub use human::{Line, answer, show, words};
 pub use ndjson::ndjson;

@@ -22,8 +22,7 @@ pub fn tests() -> Vec<Test> {
         test!(Quick, a_repetition_without_autocommit_is_an_early_commit),
         test!(Quick, a_savepoint_begins_a_transaction),
         test!(Quick, a_rollback_leaves_no_row_changed),
-        test!(Long, a_rollback_erases_no_value_of_a_client),
-        test!(Long, a_reset_beside_a_client_of_the_column_is_reported),
+        test!(Full, no_scan_of_a_large_table_runs_under_the_locks_of_a_tool),
         test!(Quick, chunks_defeat_no_setting_of_the_session),
         test!(Quick, rows_that_a_rollback_leaves_are_named_and_not_changed_twice),
         test!(Long, every_end_without_a_commit_strands_the_rows),
@@ -42,7 +41,7 @@ pub(super) const NEEDS_ANSWER: u16 = 1845;
 const LARGE: u32 = 56_000;
 /// It is chunked because it examines all rows, and quick because it changes few.
 const ADD_ONE: &str = "UPDATE t SET v = v + 1 WHERE id % 20 = 0";
-/// Without it, only a fill of new columns runs in chunks inside a transaction.
+/// Without it, nothing runs in chunks inside a transaction.
 const NO_ROLLBACK: [&str; 2] = ["--accept", "no-rollback"];
 const STRANDED: &str = "2,800 rows stay changed";
 
@@ -219,61 +218,45 @@ async fn added(sandbox: &Sandbox, database: &str) -> Result<String, Error> {
 }
 
 async fn a_rollback_leaves_no_row_changed() -> Result<(), Error> {
+    const FILL: &str = "UPDATE t SET twice = 2 * id";
     let sandbox = shared().await;
     tables(&sandbox, "tx_undone", LARGE).await?;
     let deploy = Deploy::start(&sandbox, "tx_undone", &[]);
     let mut tool = deploy.session(&["SET AUTOCOMMIT = 0", ADD_ONE, "ROLLBACK"]).await;
     assert_eq!(added(&sandbox, "tx_undone").await?, "0");
-    send(&mut tool, &["ALTER TABLE t ADD twice INT", "UPDATE t SET twice = 2 * id", "ROLLBACK"]).await;
+    send(&mut tool, &["ALTER TABLE t ADD twice INT"]).await;
+    assert_eq!(error_code(tool.query_drop(FILL).await), Some(NEEDS_ANSWER));
+    let asked = deploy.exit(1).expect_code(1);
+    assert_says(&asked, &["stay changed if the tool rolls back", "--accept large-write-set"]);
     assert_eq!(value(&sandbox, "SELECT COUNT(twice) FROM tx_undone.t").await?, "0");
-    send(&mut tool, &["UPDATE t SET twice = 2 * id", "COMMIT"]).await;
-    assert_says(&deploy.exit(0).expect_code(0), &[" chunks", "so those columns are reset"]);
+
+    let deploy = Deploy::start(&sandbox, "tx_undone", &["--accept", &super::restart::accepting(&asked, "no-rollback")]);
+    deploy.session(&["SET AUTOCOMMIT = 0", "ALTER TABLE t ADD twice INT", FILL, "COMMIT"]).await;
+    assert_says(&deploy.exit(0).expect_code(0), &[" chunks"]);
     assert_eq!(value(&sandbox, "SELECT SUM(twice = 2 * id) FROM tx_undone.t").await?, LARGE.to_string());
     Ok(())
 }
 
-async fn a_reset_beside_a_client_of_the_column_is_reported() -> Result<(), Error> {
+/// The server's count of the rows that it has read shows a scan, however quick the machine is.
+async fn no_scan_of_a_large_table_runs_under_the_locks_of_a_tool() -> Result<(), Error> {
     let sandbox = shared().await;
-    tables(&sandbox, "tx_used", LARGE).await?;
-    let deploy = Deploy::start(&sandbox, "tx_used", &["--yes"]);
-    let fill = ["SET AUTOCOMMIT = 0", "ALTER TABLE t ADD b BIT(1) NOT NULL DEFAULT b'0'", "UPDATE t SET b = 1"];
-    let mut tool = deploy.session(&fill).await;
-    sandbox.nodes()[1].execute("SET wsrep_sync_wait = 7; UPDATE tx_used.t SET id = -1 WHERE id = 1").await?;
-    all_caught_up(&sandbox).await;
-    send(&mut tool, &["ROLLBACK"]).await;
-    assert_says(&deploy.exit(0).expect_code(7), &["Clients have used tx_used.t"]);
-    assert_eq!(value(&sandbox, "SELECT SUM(b) FROM tx_used.t WHERE id > 0").await?, "0");
-    Ok(())
-}
-
-async fn a_rollback_erases_no_value_of_a_client() -> Result<(), Error> {
-    let sandbox = shared().await;
-    tables(&sandbox, "tx_spared", LARGE).await?;
-    let deploy = Deploy::start(&sandbox, "tx_spared", &["--yes"]);
-    let mut tool =
-        deploy.session(&["SET AUTOCOMMIT = 0", "ALTER TABLE t ADD at TIMESTAMP NULL ON UPDATE NOW(), ADD n INT"]).await;
-    send(&mut tool, &["UPDATE t SET n = id WHERE id % 20 = 0", "ROLLBACK"]).await;
-    assert_eq!(value(&sandbox, "SELECT COUNT(at) + COUNT(n) FROM tx_spared.t").await?, "0");
-    send(&mut tool, &["ALTER TABLE t DROP at, ADD s VARCHAR(9) DEFAULT 'none', ADD m INT"]).await;
-    sandbox.nodes()[0].connect().await?.query_drop("UPDATE tx_spared.t SET s = 'None' WHERE id = 1").await.unwrap();
-    let mut client = sandbox.nodes()[1].connect().await?;
-    // The first fill can be replayed, and the second cannot.
-    for (column, fill, id) in [("s", "id", 2), ("m", "UNIX_TIMESTAMP() - id", 3)] {
-        send(&mut tool, &[&format!("UPDATE t SET {column} = {fill}")]).await;
-        all_caught_up(&sandbox).await;
-        client.query_drop(format!("UPDATE tx_spared.t SET {column} = 7 WHERE id = {id}")).await.unwrap();
-        all_caught_up(&sandbox).await;
-        send(&mut tool, &["ROLLBACK"]).await;
-    }
-    let kept = "SELECT GROUP_CONCAT(CONCAT_WS(':', id, s, m) ORDER BY id) FROM tx_spared.t WHERE BINARY s <> 'none' OR m IS NOT NULL";
-    assert_eq!(value(&sandbox, kept).await?, "1:None,2:7,3:none:7");
-
-    send(&mut tool, &["ALTER TABLE t ADD a INT, ADD b INT", "UPDATE t SET a = id, b = id"]).await;
-    all_caught_up(&sandbox).await;
-    client.query_drop("UPDATE tx_spared.t SET a = 7 WHERE id = 1").await.unwrap();
-    send(&mut tool, &["ROLLBACK"]).await;
-    assert_says(&deploy.exit(0).expect_code(7), &["which a reset would erase"]);
-    assert_eq!(value(&sandbox, "SELECT a FROM tx_spared.t WHERE id = 1").await?, "7");
+    tables(&sandbox, "tx_locks", LARGE).await?;
+    let rows_read = async || {
+        let mut sum = 0;
+        for node in sandbox.nodes() {
+            sum += node.status("Rows_read").await.unwrap().unwrap().parse::<u32>().unwrap();
+        }
+        sum
+    };
+    let deploy = Deploy::start(&sandbox, "tx_locks", &[]);
+    let mut tool = deploy.session(&["ALTER TABLE t ADD n INT", "BEGIN", "UPDATE t SET v = 1 WHERE id = 1"]).await;
+    let before = rows_read().await;
+    let changes = ["UPDATE t SET n = v WHERE id < 9", "INSERT INTO u (id, v) SELECT id, v FROM t WHERE id < 9"];
+    send(&mut tool, &changes).await;
+    let read = rows_read().await - before;
+    send(&mut tool, &["COMMIT"]).await;
+    deploy.exit(0).expect_code(0);
+    assert!(read < LARGE / 2, "{read} rows were read");
     Ok(())
 }
 

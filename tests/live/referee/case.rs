@@ -44,7 +44,7 @@
 //! | `fault` | `SIGKILL 20 ms after step 3`, or `SIGTERM`: a step is a line of progress |
 //! | `may ask` | codes that the run has cause to ask: `no-rollback`, and the right one of `keep-client-values` and `recompute-values` |
 //! | `client breaks` | conditions of a roll that the client does not keep, so the operator does not accept them |
-//! | `allows` | leniencies for rows that only some cases get: `filled-by-client`, `source-stays`, `moved-row` |
+//! | `allows` | leniencies for rows that only some cases get: `filled-by-client`, `source-stays` |
 //! | `may end` | other outcomes than the expected one to which a race can lead, as a trial prints them |
 //! | `fills`, `stamps`, `triggers write` | what its backfills, ON UPDATE, and the table's UPDATE triggers write, as `table` or `table.column` |
 

@@ -78,8 +78,6 @@ leniencies! {
     FilledByClient "filled-by-client",
     /// The client has changed the source of a fill that keeps it, and the new column holds what the old source gives.
     SourceStays "source-stays",
-    /// A row has escaped the chunks of a DELETE by a new key, with its children. The third guarantee counts it as a new row.
-    MovedRow "moved-row",
 }
 
 /// The leniencies that one verdict has needed.

@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use super::{OWN_WRITE_TIMEOUT, check_wsrep_on};
+use crate::cluster::journal::MARKS_TABLE;
 use crate::cluster::transaction::{commit_sql, commit_without_savepoint_sql, lost_abort_as_conflict};
 use crate::cluster::{ClusterError, Rows, Session};
 use crate::engine::apply::context::Context;
@@ -15,6 +16,7 @@ const COLUMNS: &str = "run varchar(40) NOT NULL, unit int unsigned NOT NULL, don
                        began decimal(20, 6) NOT NULL, changed bigint unsigned NOT NULL, PRIMARY KEY (run, unit)";
 
 /// The committed progress of one row change, as read from the `change_mark` table.
+#[derive(Clone)]
 pub(super) struct Mark {
     pub(super) done: bool,
     /// The last primary key that is done. For a transaction without chunks: the index of the next statement.
@@ -51,6 +53,15 @@ pub(crate) async fn stage_of(cx: &mut Context<'_>, unit: usize) -> Result<Stage,
     })
 }
 
+/// A sentence on the rows that the chunks of the present pass have changed, if they are half done.
+pub(crate) async fn describe_progress(cx: &mut Context<'_>) -> Option<String> {
+    let last = *cx.pass.statements().last()?;
+    let (rows, table) = (last.rows()?, format!("{}.{MARKS_TABLE}", cx.run.writer.database()));
+    let marks = Marks { table, run: hex_text(cx.run.id()), unit: cx.pass.first_index(), calls_routine: false };
+    let mark = marks.read(cx.nodes.writer_observer().await.ok()?).await.ok()?.filter(|mark| !mark.done)?;
+    rows.describe_progress(last.index, &mark.upto?, &mark.last)
+}
+
 /// Reads and writes the progress mark of one row change.
 pub(super) struct Marks {
     table: String,
@@ -68,7 +79,7 @@ impl Marks {
     /// Creates the table of marks if it is missing. `unit` is the index of the transaction's first statement.
     pub(super) async fn of(cx: &mut Context<'_>, unit: usize) -> Result<Self, ClusterError> {
         Ok(Self {
-            table: cx.ensure_helper_table("change_mark", COLUMNS).await?,
+            table: cx.ensure_helper_table(MARKS_TABLE, COLUMNS).await?,
             run: hex_text(cx.run.id()),
             unit,
             calls_routine: false,

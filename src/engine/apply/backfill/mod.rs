@@ -1,8 +1,8 @@
 //! Runs the row changes of a migration exactly once, in the migration's session on one node in service.
 //!
 //! Each transaction also writes a progress mark in the journal's database. After a kill or an unanswered COMMIT, the mark shows
-//! whether it committed. A statement is sent as written, unless it is too large for the policy or gets in the way of clients:
-//! then it runs in chunks along the primary key. A small one whose chunks would not be exact stays whole, and gets a fence instead.
+//! whether it committed. A statement is sent as written, unless it is too large for one write set: then it runs in chunks along the
+//! primary key. `way.rs` decides that.
 //!
 //! A chunk that exceeds `wsrep_max_ws_rows` is halved. One that conflicts with a client (errors 1020, 1205, 1213) is halved and
 //! retried, up to 20 times.
@@ -22,6 +22,7 @@
 //! rows. So has a row change: its mark commits with each chunk.
 
 pub(super) mod cells;
+mod chunk;
 pub(crate) mod chunk_size;
 mod chunks;
 mod clients_values;
@@ -36,43 +37,47 @@ pub(super) mod progress;
 pub(crate) mod ranges;
 pub(crate) mod recorder;
 mod retries;
+mod rewind;
 mod scan;
 mod scope;
+mod self_committing;
+mod sweep;
 pub(super) mod table_copy;
 pub(super) mod throttle;
 mod trial_run;
+mod unit;
 pub(super) mod walk;
+mod way;
+mod whole;
 mod whole_limits;
 
 use std::time::Duration;
 
-use clients_values::{Extent, fill_partly_written_rows, without_copied_rows};
+use clients_values::without_copied_rows;
 use marks::{Mark, Marks};
-pub(crate) use marks::{Stage, forget_mark, stage_of};
+pub(crate) use marks::{Stage, describe_progress, forget_mark, stage_of};
 pub(crate) use retries::Retries;
 pub(super) use retries::is_lock_conflict;
-use scope::Scope;
-use whole_limits::{TooLarge, retries_exhausted_error};
+use rewind::Beginning;
+use unit::Unit;
+use way::{Attempts, Way};
+use whole::Attempt;
+use whole_limits::retries_exhausted_error;
 
 use super::context::Context;
 use super::context::fence::Fence;
 use super::context::migration_session::{MigrationSession, TEXT_NOT_JOURNALED};
 use super::context::tool_request::RowsLeft;
-use super::step::standby_fence;
-use crate::cluster::transaction::BEGIN_SQL;
+use super::step::standby_fence::{self, Need};
 use crate::cluster::{ClusterError, Outcome, Session};
-use crate::consent::{Question, Risk};
 use crate::dml::{Chunks, updated_rows_clause};
 use crate::engine::runtime::reporter::Reporter;
 use crate::event::Event;
 use crate::plan::{MAX_ROWS_PER_TRANSACTION, Plan, PlannedStatement, RowWork};
-use crate::reason_code::ReasonCode;
 use crate::run::Fault;
 use crate::server_error;
 use crate::sql::{Dialect, dialect_after, quote_name, without_secrets};
 
-/// How many attempts a statement gets as one transaction, before lock conflicts make it run in chunks.
-const UNCHUNKED_ATTEMPTS: u32 = 2;
 /// The most rows that run as one transaction if the plan sets no limit.
 const DEFAULT_MAX_UNCHUNKED_ROWS: u64 = MAX_ROWS_PER_TRANSACTION / 10;
 
@@ -129,16 +134,6 @@ pub(crate) async fn with_progress(cx: &mut Context<'_>, statements: &[&PlannedSt
     }
 }
 
-/// What the attempts at one transaction have shown so far.
-#[derive(Default)]
-struct Attempts {
-    retries: Retries,
-    /// The statement is not tried whole, or not again.
-    takes_chunks: bool,
-    /// Why the statement must not run in chunks after all.
-    objection: Option<String>,
-}
-
 /// Runs the statements of one transaction, whole or in chunks, resuming from the progress mark and retrying on conflicts.
 pub(crate) async fn run_unit(cx: &mut Context<'_>, statements: &[&PlannedStatement]) -> Result<Count, ClusterError> {
     let has_move = statements.iter().filter_map(|one| one.rows()).any(|rows| rows.uncopied.is_some());
@@ -156,109 +151,47 @@ pub(crate) async fn run_unit_in_batch(
     cx: &mut Context<'_>,
     statements: &[&PlannedStatement],
 ) -> Result<Option<Count>, ClusterError> {
-    let Some(first) = statements.first().filter(|first| !history::is_deleted_by(first)) else { return Ok(None) };
-    let marks = Marks::of(cx, first.index).await?;
-    let divisible = first.rows().filter(|rows| statements.len() == 1 && rows.parts.is_some());
-    // Where nothing is left to decide, the transaction begins in the request that looks whether the session lives.
-    let mut open = match divisible {
-        None => MigrationSession::take_for(cx, Some(first), &[&begin_whole_sql(&marks, statements, true)]).await?,
-        Some(_) => MigrationSession::take(cx).await?,
+    let Some(unit) = Unit::of(statements).filter(|unit| !history::is_deleted_by(unit.first)) else { return Ok(None) };
+    let marks = Marks::of(cx, unit.first.index).await?;
+    // Where nothing is left to decide or to note, the transaction begins in the request that looks whether the session lives.
+    let mut open = if unit.divisible().is_some() || rewind::uses_variables(cx.plan, unit) {
+        MigrationSession::take(cx).await?
+    } else {
+        let begin = whole::begin_sql(cx, &marks, unit, true);
+        MigrationSession::take_for(cx, Some(unit.first), &[&begin]).await?
     };
-    let mut attempts = Attempts::default();
-    if let Some(rows) = divisible
-        && (scope_if_chunked(cx, &mut open, (first, None), rows, &mut attempts).await?.is_some()
-            || attempts.objection.is_some())
-    {
+    let (beginning, mut attempts) = (Beginning::reach(cx, &mut open, unit).await?, Attempts::default());
+    let is_plain = matches!(way::choose(cx, &mut open, unit, &mut attempts).await?, Way::AsWritten);
+    if !is_plain || attempts.objection.is_some() {
         open.put_back(cx);
         return Ok(None);
     }
-    let done = transaction(cx, &mut open, &marks, statements, None, (0, divisible.is_some())).await;
-    if let Ok(Ok(count)) = done {
-        open.put_back(cx);
-        return Ok(Some(count));
-    }
-    open.session.close().await;
-    match done {
-        Err(error) if !attempts.retries.allow(&error) && !is_too_large(&error) => Err(error),
-        _ => Ok(None),
-    }
+    let attempt = Attempt { unit, mark: None, is_first: true, may_be_chunked: unit.divisible().is_some() };
+    let count = match whole::send(cx, &mut open, &marks, attempt).await {
+        Ok(Ok(count)) => Some(count),
+        Err(error) if !is_lock_conflict(&error) && !is_too_large(&error) => {
+            open.end(cx).await;
+            return Err(error);
+        }
+        _ => Box::pin(beginning.go_back(cx, &mut open, unit)).await.map(|()| None)?,
+    };
+    open.put_back(cx);
+    Ok(count)
 }
 
 async fn run_as_planned(cx: &mut Context<'_>, statements: &[&PlannedStatement]) -> Result<Count, ClusterError> {
-    let Some(first) = statements.first() else { return Ok(Count::default()) };
-    let marks = Marks::of(cx, first.index).await?;
+    let Some(unit) = Unit::of(statements) else { return Ok(Count::default()) };
+    let marks = Marks::of(cx, unit.first.index).await?;
     if statements.iter().any(|statement| statement.execute.is_empty()) {
-        return Err(withheld_text_error(first, marks.read(cx.nodes.writer_observer().await?).await?));
+        return Err(withheld_text_error(unit.first, marks.read(cx.nodes.writer_observer().await?).await?));
     }
-    let old_versions = if statements.len() == 1 { Box::pin(history::delete_oldest(cx, first)).await? } else { 0 };
-    let (divided, copied_first) = match statements {
-        [insert, delete] if delete.rows().is_some_and(|rows| rows.archives) => (delete, Some(*insert)),
-        _ => (first, None),
-    };
-    let divisible = divided.rows().filter(|rows| (statements.len() == 1 || rows.archives) && rows.parts.is_some());
-    let commits_itself = statements.iter().filter_map(|one| one.rows()).any(RowWork::commits_itself);
-    let mut attempts = Attempts { takes_chunks: cx.request.takes_chunks, ..Attempts::default() };
-    let (mut open, count) = loop {
-        let mut open = MigrationSession::take(cx).await?;
-        let mark = marks.read(&mut open.session).await?;
-        let chunked = match divisible.filter(|_| mark.is_none() && !commits_itself && attempts.objection.is_none()) {
-            Some(rows) => scope_if_chunked(cx, &mut open, (divided, copied_first), rows, &mut attempts).await?,
-            None => None,
-        };
-        let keeps_losing = attempts.retries.count() == UNCHUNKED_ATTEMPTS && divisible.is_some_and(|it| it.needs_fence);
-        if chunked.is_some() || keeps_losing {
-            Box::pin(standby_fence::raise(cx, divided)).await?;
-        }
-        let may_be_chunked = divisible.is_some() && attempts.objection.is_none() && mark.is_none();
-        let attempt = (attempts.retries.count(), may_be_chunked);
-        let why_whole =
-            attempts.objection.as_deref().or_else(|| statements.iter().find_map(|it| it.rows()?.whole.as_deref()));
-        let done = match (&mark, chunked) {
-            (Some(mark), _) if mark.done => Ok(Count::of(mark)),
-            (Some(Mark { last, .. }), _) if divisible.is_some() && !last.is_empty() => {
-                Box::pin(standby_fence::raise(cx, divided)).await?;
-                chunks::run(cx, &mut open, &marks, (divided, copied_first), mark).await
-            }
-            _ if commits_itself => run_self_committing(cx, &mut open, &marks, statements, mark).await,
-            (_, Some(scope)) => match trial_run::run(cx, &mut open, &scope).await {
-                Ok(()) => chunks::run_in(cx, &mut open, &marks, &scope, None).await,
-                // In the server's own order of the rows there may be none.
-                Err(error) if error.code() == Some(server_error::DUP_ENTRY) && may_stay_whole(cx, first) => {
-                    open.session.close().await;
-                    attempts.objection = Some("a chunk would meet a duplicate key".to_owned());
-                    continue;
-                }
-                Err(error) => Err(error),
-            },
-            _ if cx.plan.rolls_back => Err(chunks::blind_reset_error()),
-            _ => match transaction(cx, &mut open, &marks, statements, mark, attempt).await {
-                Ok(Ok(count)) => Ok(count),
-                Err(error) if attempts.retries.allow(&error) => {
-                    // Use a new session: this one's variables may hold values from the rolled-back transaction.
-                    open.session.close().await;
-                    let lost = format!("Statement {} has lost a conflict with clients, and is retried.", first.index);
-                    cx.run.reporter.report_waiting(&lost);
-                    attempts.retries.back_off().await;
-                    continue;
-                }
-                Err(error) if is_lock_conflict(&error) => {
-                    Err(retries_exhausted_error(error, &attempts.retries, why_whole))
-                }
-                Err(error) if !is_too_large(&error) || !may_be_chunked => Err(error),
-                Ok(Err(too_large)) if !may_be_chunked => Err(too_large.into_error(why_whole)),
-                _ => {
-                    open.session.close().await;
-                    attempts.takes_chunks = true;
-                    continue;
-                }
-            },
-        };
-        match done {
-            Ok(count) => break (open, count),
-            Err(error) => {
-                open.session.close().await;
-                return Err(error);
-            }
+    let old_versions = if statements.len() == 1 { Box::pin(history::delete_oldest(cx, unit.first)).await? } else { 0 };
+    let mut open = MigrationSession::take(cx).await?;
+    let count = match Box::pin(run_from_mark(cx, &mut open, &marks, unit)).await {
+        Ok(count) => count,
+        Err(error) => {
+            open.end(cx).await;
+            return Err(error);
         }
     };
     let count = Count { changed: count.changed + old_versions, matched: count.matched + old_versions, ..count };
@@ -274,6 +207,99 @@ async fn run_as_planned(cx: &mut Context<'_>, statements: &[&PlannedStatement]) 
     }
     open.put_back(cx);
     Ok(count)
+}
+
+/// Goes on where the unit's progress mark stands.
+async fn run_from_mark(
+    cx: &mut Context<'_>,
+    open: &mut MigrationSession,
+    marks: &Marks,
+    unit: Unit<'_>,
+) -> Result<Count, ClusterError> {
+    match marks.read(&mut open.session).await? {
+        Some(mark) if mark.done => Ok(Count::of(&mark)),
+        // Up to format 10, `migrate` emptied the columns of a fill that its tool had rolled back.
+        _ if cx.plan.rolls_back => Err(ClusterError::Unsupported(
+            "The reset of a fill would now erase the values of clients too. End this run with `schema abort`, and empty the \
+             columns yourself."
+                .to_owned(),
+        )),
+        Some(mark) if unit.divisible().is_some() && !mark.last.is_empty() => {
+            open.advance(cx.plan, unit.first.index, unit.first.index).await?;
+            let Some(scope) = Box::pin(scope::Scope::of(cx, open, unit)).await? else { return Ok(Count::default()) };
+            chunks::run(cx, open, marks, &scope, Some(mark)).await
+        }
+        mark if unit.work().any(RowWork::commits_itself) => {
+            self_committing::run(cx, open, marks, unit.statements, mark).await
+        }
+        mark => run_until_committed(cx, open, marks, unit, mark).await,
+    }
+}
+
+/// Makes attempts at a unit, each in the way that the earlier ones call for.
+async fn run_until_committed(
+    cx: &mut Context<'_>,
+    open: &mut MigrationSession,
+    marks: &Marks,
+    unit: Unit<'_>,
+    mark: Option<Mark>,
+) -> Result<Count, ClusterError> {
+    if let Some(next) = mark.as_ref().and_then(Mark::next_statement) {
+        open.advance(cx.plan, next, next).await?;
+    }
+    let beginning = Beginning::reach(cx, open, unit).await?;
+    let mut attempts = Attempts { is_too_large: cx.request.is_too_large, ..Attempts::default() };
+    loop {
+        match way::choose(cx, open, unit, &mut attempts).await? {
+            Way::AsWritten => {}
+            Way::BehindFence => {
+                for statement in unit.statements {
+                    Box::pin(standby_fence::raise(cx, statement, Need::Conflicts)).await?;
+                }
+            }
+            Way::InChunks(scope) => {
+                // Chunks that `row-by-row` has chosen in the place of a fence get none but that on the key.
+                let need =
+                    if attempts.retries.count() > 0 && !attempts.is_too_large { Need::Key } else { Need::Chunks };
+                if !standby_fence::of(cx, unit.last, need).is_empty() {
+                    standby_fence::ask_about_triggers(cx, &format!("Statement {} needs chunks.", unit.last.index))?;
+                    Box::pin(standby_fence::raise(cx, unit.last, need)).await?;
+                }
+                match Box::pin(trial_run::run(cx, open, &scope)).await {
+                    // In the server's own order of the rows there may be none.
+                    Err(error)
+                        if error.code() == Some(server_error::DUP_ENTRY) && way::may_stay_whole(cx, unit.first) =>
+                    {
+                        attempts.objection = Some("a chunk would meet a duplicate key".to_owned());
+                        Box::pin(beginning.go_back(cx, open, unit)).await?;
+                    }
+                    tried => return chunks::run(cx, open, marks, &tried.map(|()| scope)?, None).await,
+                }
+            }
+        }
+        let (is_first, may_be_chunked) = (attempts.retries.count() == 0, attempts.may_be_chunked(unit));
+        let sent = whole::send(cx, open, marks, Attempt { unit, mark: mark.clone(), is_first, may_be_chunked }).await;
+        let why_whole = attempts.objection.as_deref().or_else(|| unit.work().find_map(|rows| rows.whole.as_deref()));
+        let has_lost = match sent {
+            Ok(Ok(count)) => return Ok(count),
+            Err(error) if attempts.retries.allow(&error) => true,
+            Err(error) if is_lock_conflict(&error) => {
+                let exhausted = || retries_exhausted_error(error, &attempts.retries);
+                return Err(attempts.question.clone().map_or_else(exhausted, ClusterError::from));
+            }
+            Err(error) if !is_too_large(&error) || !may_be_chunked => return Err(error),
+            Ok(Err(too_large)) if !may_be_chunked => return Err(too_large.into_error(why_whole)),
+            Err(_) | Ok(Err(_)) => false,
+        };
+        Box::pin(beginning.go_back(cx, open, unit)).await?;
+        if has_lost {
+            let lost = format!("Statement {} has lost a conflict with clients, and is retried.", unit.first.index);
+            cx.run.reporter.report_waiting(&lost);
+            attempts.retries.back_off().await;
+        } else {
+            attempts.is_too_large = true;
+        }
+    }
 }
 
 /// The error for a statement whose text is withheld. One that has begun must not be sent again as it is.
@@ -293,71 +319,9 @@ fn withheld_text_error(statement: &PlannedStatement, mark: Option<Mark>) -> Clus
     ClusterError::Unsupported(format!("{TEXT_NOT_JOURNALED}{rest}"))
 }
 
-/// Whether a statement that cannot run in chunks may be sent as one transaction.
-fn may_stay_whole(cx: &Context<'_>, statement: &PlannedStatement) -> bool {
-    statement.rows().is_none_or(|rows| !rows.large)
-        || cx.consent().allows(Risk::LargeWriteSet, &statement.source.subject())
-}
-
 /// The dialect that the migration's SET statements have left for a statement.
 fn dialect_of(plan: &Plan, statement: &PlannedStatement) -> Dialect {
     dialect_after(&statement.source.session, plan.dialect())
-}
-
-/// The scope of a statement that must run in chunks; `None` if it runs whole. An archiving is `copied_first` by an INSERT.
-async fn scope_if_chunked<'a>(
-    cx: &mut Context<'_>,
-    open: &mut MigrationSession,
-    (statement, copied_first): (&'a PlannedStatement, Option<&'a PlannedStatement>),
-    rows: &'a RowWork,
-    attempts: &mut Attempts,
-) -> Result<Option<Scope<'a>>, ClusterError> {
-    let is_planned = statement.is_decided_by(ReasonCode::InChunks);
-    let Some(parts) = rows.parts.as_ref().filter(|_| rows.chunks_freely() || is_planned || attempts.takes_chunks)
-    else {
-        return Ok(None);
-    };
-    open.run_steps_before(cx.pass, statement).await?;
-    let scope = Box::pin(Scope::of(&mut cx.nodes, cx.plan, open, (statement, copied_first), parts)).await?;
-    let may_run_whole =
-        attempts.retries.count() < UNCHUNKED_ATTEMPTS && !attempts.takes_chunks && scope.fits_one_write_set();
-    if may_run_whole
-        && !(rows.chunks_freely() && Box::pin(scope.should_chunk_for_clients(&mut cx.nodes, &cx.watcher, open)).await?)
-    {
-        return Ok(None);
-    }
-    let mut objection = Box::pin(objections::why_not_chunkable(&mut cx.nodes, cx.plan, open, statement)).await?;
-    if objection.is_none() && !is_planned {
-        objection = Box::pin(objections::why_not_unplanned(cx, statement, rows)).await?;
-    }
-    let Some(why) = objection else { return Ok(Some(scope)) };
-    if !may_run_whole && !may_stay_whole(cx, statement) {
-        let cause = format!(
-            "Statement {} was not sent. It cannot run in chunks, because {why}. As one transaction it would hold the whole \
-             cluster up.",
-            statement.index
-        );
-        return Err(Question::new(Risk::LargeWriteSet, &statement.source.subject(), cause).into());
-    }
-    attempts.objection = Some(why);
-    Ok(None)
-}
-
-/// Runs the statements in one transaction. `mark` is set if an earlier attempt committed those before a failed statement.
-/// The caller must close the session unless the transaction has committed.
-async fn transaction(
-    cx: &mut Context<'_>,
-    open: &mut MigrationSession,
-    marks: &Marks,
-    statements: &[&PlannedStatement],
-    mark: Option<Mark>,
-    attempt: (u32, bool),
-) -> Result<Result<Count, TooLarge>, ClusterError> {
-    let node = cx.nodes.all.iter().position(|it| it.name == open.session.node());
-    cx.session.working = node.map(|node| (node, open.session.thread_id()));
-    let ended = Box::pin(send_transaction(cx, open, marks, statements, mark, attempt)).await;
-    cx.session.working = None;
-    ended
 }
 
 /// Ends the statement of a transaction that a signal has dropped. While it waits for a row, the server does not see that its
@@ -368,136 +332,6 @@ pub(crate) async fn kill_dropped_statement(cx: &mut Context<'_>) {
     {
         tracing::warn!("The statement could not be stopped: {error}");
     }
-}
-
-async fn send_transaction(
-    cx: &mut Context<'_>,
-    open: &mut MigrationSession,
-    marks: &Marks,
-    statements: &[&PlannedStatement],
-    mark: Option<Mark>,
-    (attempt, may_be_chunked): (u32, bool),
-) -> Result<Result<Count, TooLarge>, ClusterError> {
-    let next = mark.as_ref().and_then(Mark::next_statement);
-    if let Some(next) = next {
-        open.advance(cx.plan, next, next).await?;
-    }
-    let statements: Vec<&PlannedStatement> = statements.iter().filter(|one| Some(one.index) >= next).copied().collect();
-    let Some(first) = statements.first() else { return Ok(Ok(Count::default())) };
-    open.run_steps_before(cx.pass, first).await?;
-    Marks::send_begin(&mut open.session, &begin_whole_sql(marks, &statements, mark.is_none())).await?;
-    let (upto, mut count) = (mark.and_then(|mark| mark.upto), Count::default());
-    for statement in &statements {
-        open.run_steps_before(cx.pass, statement).await?;
-        if attempt == 0 {
-            report_started(&cx.run.reporter, open.session.node(), statement);
-        }
-        clock::stop_if_shared(cx, open, marks, statement).await?;
-        let (node, thread) = (open.session.node().to_owned(), open.session.thread_id());
-        let sent = Box::pin(send_whole(cx.plan, open, statement));
-        let outcome = match statement.rows().filter(|_| may_be_chunked) {
-            Some(rows) => Box::pin(scan::unless_starved(&mut cx.nodes, rows, (&node, thread), sent)).await?,
-            None => sent.await?,
-        };
-        if let Some(too_large) = TooLarge::of(cx, statement, &outcome, may_be_chunked) {
-            return Ok(Err(too_large));
-        }
-        // An archived row counts once.
-        if statement.rows().is_some_and(|rows| rows.archives) {
-            count = Count::default();
-        }
-        count.add(&outcome);
-        cx.request.note_warning(&mut open.session, &outcome).await?;
-        if open.shares_clock {
-            clock::restart(open).await?;
-        }
-    }
-    if statements.last().and_then(|it| it.rows()).is_some_and(|rows| rows.transaction.is_some()) {
-        // The migration's own COMMIT comes between this statement and the next.
-        open.row_count = 0;
-    }
-    open.save(cx).await?;
-    let marks = marks.for_statements(&statements);
-    marks.commit(&cx.watcher.fence, &mut open.session, (upto.as_deref(), None), count.changed, true).await?;
-    Ok(Ok(count))
-}
-
-/// The request that begins a transaction whose statements run whole, and inserts its progress mark if it `needs_mark`.
-///
-/// It has the session's isolation level. Only what the run has made of a statement may need locks on all that it reads: an archiving
-/// in one transaction, or a copy that leaves out the rows of clients.
-fn begin_whole_sql(marks: &Marks, statements: &[&PlannedStatement], needs_mark: bool) -> String {
-    let needs_locks = |rows: &RowWork| {
-        rows.archives || rows.locks_source && rows.parts.as_ref().is_some_and(|parts| parts.only_where.is_some())
-    };
-    let level = if statements.iter().filter_map(|it| it.rows()).any(needs_locks) { REPEATABLE_READ_SQL } else { "" };
-    let mark = if needs_mark { format!("; {}", marks.begin_sql(None)) } else { String::new() };
-    format!("{level}{BEGIN_SQL}{mark}")
-}
-
-/// Sends a statement as it is written. Only a first fill of new columns leaves out the rows in which clients have stored a value.
-async fn send_whole(
-    plan: &Plan,
-    open: &mut MigrationSession,
-    statement: &PlannedStatement,
-) -> Result<Outcome, ClusterError> {
-    let Some(parts) = statement.rows().and_then(|rows| rows.parts.as_ref()) else {
-        return open.execute(&statement.execute, needs_session_state(statement)).await;
-    };
-    let filled = fill_partly_written_rows(plan, open, statement, Extent::All).await?;
-    let sql = parts.unchunked_statement(&statement.execute);
-    let outcome = open.execute_narrowed(&statement.execute, &sql, needs_session_state(statement)).await?;
-    Ok(Outcome { affected_rows: outcome.affected_rows + filled, ..outcome })
-}
-
-/// Runs a procedure that commits by itself. No progress mark can commit with its rows, so it is never started twice.
-async fn run_self_committing(
-    cx: &mut Context<'_>,
-    open: &mut MigrationSession,
-    marks: &Marks,
-    statements: &[&PlannedStatement],
-    mark: Option<Mark>,
-) -> Result<Count, ClusterError> {
-    let mut count = Count::default();
-    for (at, statement) in statements.iter().enumerate() {
-        if mark.is_some() {
-            return Err(ClusterError::Unsupported(format!(
-                "Statement {} commits its rows in batches, and has stopped half-way. To begin it again could change rows \
-                 twice. Check its rows, end the run with `schema abort`, and apply what is missing.",
-                statement.index
-            )));
-        }
-        // A procedure's COMMIT would remove a savepoint, so the state of the transaction must show an abort that a SET has lost.
-        let was_open = at > 0 && is_in_transaction(&mut open.session).await?;
-        open.run_steps_before(cx.pass, statement).await?;
-        if was_open && !is_in_transaction(&mut open.session).await? {
-            let why = "the server has ended the transaction".to_owned();
-            return Err(ClusterError::Interrupted { node: open.session.node().to_owned(), why });
-        }
-        if at == 0 {
-            marks.begin(&mut open.session, None).await?;
-            if let Some(begun) = statement.rows().and_then(|rows| rows.transaction) {
-                // A transaction without BEGIN has autocommit off, so another one follows each COMMIT of the procedure.
-                let start = if begun == statement.index { "SET SESSION autocommit = 0" } else { "START TRANSACTION" };
-                open.session.query(start).await?;
-            }
-        }
-        report_started(&cx.run.reporter, open.session.node(), statement);
-        count.add(&open.execute(&statement.execute, needs_session_state(statement)).await?);
-    }
-    cx.watcher.fence.check().await?;
-    check_wsrep_on(&mut open.session).await?;
-    open.session.query("COMMIT").await?;
-    if statements.iter().any(|one| one.rows().is_some_and(|rows| rows.transaction == Some(one.index))) {
-        open.session.query("SET SESSION autocommit = 1").await?;
-    }
-    open.save(cx).await?;
-    marks.advance(&mut open.session, None, None, count.changed, true).await?;
-    Ok(count)
-}
-
-async fn is_in_transaction(session: &mut Session) -> Result<bool, ClusterError> {
-    Ok(session.query("SELECT @@in_transaction LIMIT 1").await?.scalar()? == Some(true))
 }
 
 /// Runs a statement, retrying on lock conflicts with clients. Returns the affected rows.

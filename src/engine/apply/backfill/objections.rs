@@ -86,6 +86,16 @@ pub(super) async fn why_not_chunkable(
     Ok(None)
 }
 
+/// Why chunks that the plan has not shown could fail half-way, unless the user has accepted that.
+pub(super) fn why_no_trial(cx: &Context<'_>, statement: &PlannedStatement, rows: &RowWork) -> Option<String> {
+    let Trial::Impossible(why) = &rows.trial else { return None };
+    let question = cx.consent().require(Question::new(Risk::NoRollback, &statement.source.subject(), "")).err()?;
+    let option = advice::option([&question]);
+    Some(format!(
+        "no trial can show that it will not fail half-way, because {why} (`{option}` takes chunks all the same)"
+    ))
+}
+
 /// Why a statement that the plan has taken for small must not run in chunks: they would have raised a question.
 pub(super) async fn why_not_unplanned(
     cx: &mut Context<'_>,
@@ -93,13 +103,8 @@ pub(super) async fn why_not_unplanned(
     rows: &RowWork,
 ) -> Result<Option<String>, ClusterError> {
     let (consent, subject) = (cx.consent(), statement.source.subject());
-    if let Trial::Impossible(why) = &rows.trial
-        && let Err(question) = consent.require(Question::new(Risk::NoRollback, &subject, ""))
-    {
-        let option = advice::option([&question]);
-        return Ok(Some(format!(
-            "no trial can show that it will not fail half-way, because {why} (`{option}` takes chunks all the same)"
-        )));
+    if let Some(why) = why_no_trial(cx, statement, rows) {
+        return Ok(Some(why));
     }
     if !rows.needs_fence {
         return Ok(None);
@@ -113,8 +118,9 @@ pub(super) async fn why_not_unplanned(
     let written = written_among(cx.nodes.writer_observer().await?, &unaccepted).await?;
     Ok(written.first().map(|table| {
         format!(
-            "they would need a fence on {table}, which clients write to (`{}` allows that)",
-            advice::option([&question(table)])
+            "they would need a fence on {table}, which clients write to (`{}` allows that, and `{}` does without it)",
+            advice::option([&question(table)]),
+            advice::option([&Question::new(Risk::RowByRow, &subject, "")])
         )
     }))
 }

@@ -1,5 +1,5 @@
-//! Keeps a scan of a small, busy table from running as one transaction. It would deadlock with the clients. And it would wait
-//! for each row that one of them has inserted, so where their transactions overlap it would never come to the table's end.
+//! Ends a scan of a small, busy table that starves, so that it gets a fence. It waits for each row that a client has inserted, so
+//! where their transactions overlap it never comes to the table's end.
 
 use std::time::Duration;
 
@@ -19,13 +19,13 @@ const STARVATION_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 const TRANSACTIONS_TO_STARVE: usize = 3;
 
 /// Whether so many transactions are open in the table's database.
-pub(super) async fn has_transactions(nodes: &mut Nodes, parts: &Chunks, count: usize) -> Result<bool, ClusterError> {
+async fn has_transactions(nodes: &mut Nodes, parts: &Chunks, count: usize) -> Result<bool, ClusterError> {
     let is_near = |database: &&String| database.is_empty() || **database == parts.table.database;
     let open = open_transaction_databases(nodes.writer_observer().await?).await.unwrap_or_default();
     Ok(open.iter().filter(is_near).count() >= count)
 }
 
-/// Only a small table counts: chunks may have to walk all of it, however few of its rows the statement looks at.
+/// Only a small table counts, because the fence on a large one would be long.
 async fn may_starve(nodes: &mut Nodes, rows: &RowWork, thread: u32) -> Result<bool, ClusterError> {
     const LOCK_WAIT_QUERY: &str =
         "SELECT 1 FROM information_schema.innodb_trx WHERE trx_mysql_thread_id = ? AND trx_state = 'LOCK WAIT'";
@@ -37,7 +37,7 @@ async fn may_starve(nodes: &mut Nodes, rows: &RowWork, thread: u32) -> Result<bo
 }
 
 /// Awaits the `statement` that `thread` of `node` runs in a transaction. Clients may have come since it was judged, so it is cancelled
-/// if it lasts, and waits for their rows. That counts as a lock conflict, and the caller must close the session.
+/// if it lasts, and waits for their rows. That counts as a lock conflict, and the caller must roll back.
 pub(super) async fn unless_starved<T>(
     nodes: &mut Nodes,
     rows: &RowWork,

@@ -1,34 +1,22 @@
 //! The rows that a row change is about to touch, as the earlier statements have left them. They decide whether it runs
 //! whole, and how its chunks are cut.
 
-use std::time::Duration;
-
 use super::chunk_size::ChunkSize;
 use super::ranges::{Key, Ranges, estimated_rows};
+use super::unit::Unit;
 use super::walk::KeyWalk;
-use super::{DEFAULT_MAX_UNCHUNKED_ROWS, dialect_of, scan};
-use crate::cluster::facts::busy::MANY_TRANSACTIONS;
+use super::{DEFAULT_MAX_UNCHUNKED_ROWS, dialect_of};
 use crate::cluster::facts::{Tables, tables};
 use crate::cluster::{ClusterError, ignore_server_error};
 use crate::dml::{Chunks, MatchedRows};
-use crate::engine::apply::context::fence::Watcher;
+use crate::engine::apply::context::Context;
 use crate::engine::apply::context::migration_session::MigrationSession;
 use crate::engine::apply::nodes::Nodes;
-use crate::engine::planner::{child_count_sql, count_matched, rows_examined};
-use crate::engine::runtime::signals::Stop;
-use crate::engine::runtime::wait::Wait;
+use crate::engine::planner::{COUNT_TIMEOUT, child_count_sql, count_matched, rows_examined, rows_written_if_few};
 use crate::engine::scratch::session::TRIAL_STATEMENT_TIMEOUT;
 use crate::engine::shadow_table::surroundings::definition;
-use crate::plan::{ChunkTime, Deletion, MAX_ROWS_PER_TRANSACTION, MIN_CHUNK_ROWS, Plan, PlannedStatement, RowBytes};
+use crate::plan::{ChunkTime, Deletion, MAX_ROWS_PER_TRANSACTION, Plan, PlannedStatement, RowBytes};
 use crate::server_error;
-use crate::sql::TableName;
-
-/// The most rows that a statement may look at and still count as a lookup.
-const MAX_LOOKUP_ROWS: u64 = 100;
-/// For how long the cluster is watched for the writes of others, and how many the run's journal may make meanwhile.
-const WRITE_SAMPLE_LIMITS: (Duration, u64) = (Duration::from_millis(150), 2);
-/// The server notes the time of a table's last write in whole seconds. After so long it has moved on, if clients write.
-const UPDATE_TIME_TICK_WAIT: Duration = Duration::from_millis(1200);
 
 pub(super) struct Scope<'a> {
     pub(super) statement: &'a PlannedStatement,
@@ -42,14 +30,15 @@ pub(super) struct Scope<'a> {
 }
 
 impl<'a> Scope<'a> {
-    /// The session must have reached the statement.
+    /// The session must have reached the unit. `None` if that cannot run in chunks.
     pub(super) async fn of(
-        nodes: &mut Nodes,
-        plan: &Plan,
+        cx: &mut Context<'_>,
         open: &mut MigrationSession,
-        (statement, copied_first): (&'a PlannedStatement, Option<&'a PlannedStatement>),
-        parts: &'a Chunks,
-    ) -> Result<Self, ClusterError> {
+        unit: Unit<'a>,
+    ) -> Result<Option<Self>, ClusterError> {
+        let Some(parts) = unit.divisible().and_then(|rows| rows.parts.as_ref()) else { return Ok(None) };
+        let (statement, copied_first, nodes, plan) = (unit.last, unit.copied_first(), &mut cx.nodes, cx.plan);
+        open.use_database(statement.source.database.as_ref()).await?;
         let (named, sql) = (&statement.effect.tables, (&*statement.execute, dialect_of(plan, statement)));
         let explained = rows_examined(&mut open.session, sql, named, Some(parts)).await;
         let mut examined = explained.unwrap_or(u64::MAX);
@@ -70,32 +59,24 @@ impl<'a> Scope<'a> {
                 most = row.at_least(bytes).max_unchunked_rows(most);
             }
         }
-        Ok(Self {
+        Ok(Some(Self {
             statement,
             parts,
             copied_first,
             examined,
             whole_up_to: most / statement.deletes.as_ref().map_or(1, Deletion::fan_out),
-        })
+        }))
     }
 
-    pub(super) fn fits_one_write_set(&self) -> bool {
-        self.examined <= self.whole_up_to
-    }
-
-    /// Whether one transaction would deadlock with clients that write the table, and chunks would not have to walk a large
-    /// table for it. Anywhere else a statement that fits one write set stays atomic.
-    pub(super) async fn should_chunk_for_clients(
-        &self,
-        nodes: &mut Nodes,
-        watcher: &Watcher,
-        open: &mut MigrationSession,
-    ) -> Result<bool, ClusterError> {
-        let could_collide = self.examined > MIN_CHUNK_ROWS
-            || self.examined > MAX_LOOKUP_ROWS && scan::has_transactions(nodes, self.parts, MANY_TRANSACTIONS).await?;
-        Ok(could_collide
-            && others_write(nodes, watcher, &self.parts.table).await?
-            && (self.is_table_small(open).await? || self.own_condition(open).await?.is_some()))
+    /// The rows that match decide, if the server counts them soon enough.
+    pub(super) async fn fits_one_write_set(&self, plan: &Plan, open: &mut MigrationSession) -> bool {
+        let Self { statement, whole_up_to, .. } = *self;
+        let sql = (&*statement.execute, dialect_of(plan, statement));
+        self.examined <= whole_up_to
+            || (open.reads_utf8() || statement.execute.is_ascii())
+                && rows_written_if_few(&mut open.session, sql, &statement.effect.tables, whole_up_to, COUNT_TIMEOUT)
+                    .await
+                    .is_some()
     }
 
     async fn is_table_small(&self, open: &mut MigrationSession) -> Result<bool, ClusterError> {
@@ -155,29 +136,4 @@ async fn average_long_value_bytes(
         Err(error) if error.code() == Some(server_error::STATEMENT_TIMEOUT) => Ok(VERY_LONG),
         counted => Ok(ignore_server_error(counted)?.flatten().map_or(0, |(rows, bytes)| bytes / rows.max(1))),
     }
-}
-
-/// Whether the table is written while the run watches it, on any node. The run's own earlier statements do not count.
-async fn others_write(nodes: &mut Nodes, watcher: &Watcher, table: &TableName) -> Result<bool, ClusterError> {
-    let Some(written) = recent_write_time(nodes, table).await? else { return Ok(false) };
-    let mut wait = Wait::new("a write to the table", UPDATE_TIME_TICK_WAIT, Stop::NEVER);
-    let before = nodes.last_committed(nodes.writer).await?;
-    let _ = wait.pause(WRITE_SAMPLE_LIMITS.0).await;
-    if nodes.last_committed(nodes.writer).await? <= before + WRITE_SAMPLE_LIMITS.1 {
-        return Ok(false);
-    }
-    while recent_write_time(nodes, table).await? <= Some(written) {
-        // Clients wait while a fence is up.
-        if watcher.fence.is_up() || wait.pause(WRITE_SAMPLE_LIMITS.0 / 3).await.is_err() {
-            return Ok(false);
-        }
-    }
-    Ok(true)
-}
-
-/// The second of the table's last write, if that was just now.
-async fn recent_write_time(nodes: &mut Nodes, table: &TableName) -> Result<Option<u64>, ClusterError> {
-    const JUST_WRITTEN: &str = "SELECT UNIX_TIMESTAMP(update_time) FROM information_schema.tables WHERE table_schema = ? AND \
-                                table_name = ? AND update_time >= NOW() - INTERVAL 2 SECOND";
-    nodes.writer_observer().await?.query_with(JUST_WRITTEN, (&table.database, &table.table)).await?.scalar()
 }

@@ -5,7 +5,7 @@
 
 use tokio::time::Instant;
 
-use super::chunks::ChunkStart;
+use super::chunk::{ChunkStart, send_copy};
 use super::duplicates::NewKeys;
 use super::progress::ScanProgress;
 use super::ranges::{estimated_rows, last_key};
@@ -30,14 +30,13 @@ pub(super) async fn run(
 ) -> Result<(), ClusterError> {
     let &Scope { statement, parts, .. } = scope;
     let is_needed = statement.rows().is_some_and(|rows| rows.trial == Trial::Complete);
-    // An archiving that fails leaves each row in one of its two tables.
-    if scope.copied_first.is_some() || !is_needed && !leaves_no_trace(&mut cx.nodes, cx.plan, statement).await? {
+    if !is_needed && !leaves_no_trace(&mut cx.nodes, cx.plan, statement).await? {
         return Ok(());
     }
     let Some(last) = last_key(&mut open.session, parts).await? else { return Ok(()) };
     let mut walk = Box::pin(scope.walk(&mut cx.nodes, cx.plan, open, (None, last))).await?;
     let (row_count, mut throttle) = (open.row_count, Throttle::new());
-    let chunk_start = ChunkStart::of(open, statement, cx.nodes.speller.home());
+    let chunk_start = ChunkStart::of(open, scope, cx.nodes.speller.home());
     let mut progress =
         ScanProgress::new(statement.index, ScanKind::Trial, estimated_rows(&mut open.session, parts).await?, 0);
     let suspects = chunks_that_may_fail(&mut cx.nodes, cx.plan, open, scope).await?;
@@ -55,6 +54,9 @@ pub(super) async fn run(
         let began = Instant::now();
         let tried = async {
             let locked = chunk_start.send("", &mut open.session, &walk, &end).await?;
+            if let Some(insert) = scope.copied_first {
+                send_copy(open, insert, |parts, sql| parts.statement(sql, walk.last_done_key(), &end)).await?;
+            }
             let outcome = open.execute_narrowed(&statement.execute, &sql, needs_session_state(statement)).await?;
             count.add(&outcome);
             if let Some(new_keys) = &new_keys {

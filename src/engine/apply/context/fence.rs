@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use super::fence_clock::FenceClock;
 use crate::cluster::lease::{BEAT, DEAD_AFTER};
 use crate::cluster::{ClusterError, RenewedLocks, quote_text};
 use crate::engine::apply::nodes::Nodes;
@@ -17,6 +18,8 @@ pub(crate) struct Watcher {
     pub(crate) fence: Fence,
     pub(crate) made: BTreeSet<String>,
     pub(crate) removed: BTreeSet<String>,
+    /// The fences whose triggers the run has taken away because it stops.
+    pub(crate) withdrawn: BTreeSet<String>,
     /// The watches whose backfills have passed their check since the run last waited.
     pub(crate) checked: BTreeSet<String>,
 
@@ -34,6 +37,7 @@ pub(crate) struct Fence {
     /// Since when ordinary writes are rejected, and for how long they were before that.
     up_since: Option<Instant>,
     time_up: Duration,
+    pub(crate) clock: FenceClock,
 }
 
 /// A session, and the locks that it has been granted. No other session's locks count.
@@ -61,14 +65,10 @@ impl Holder {
 impl Fence {
     /// Makes the watch's triggers reject writes, by GET_LOCK on every node. Also retakes the locks of a lost connection.
     pub(crate) async fn raise(&mut self, nodes: &Nodes, watch: &Watch) -> Result<(), ClusterError> {
-        self.take_lock(nodes, &watch.name, !watch.narrow).await
-    }
-
-    /// The same by the name of the lock. `is_wide`: its triggers reject ordinary writes.
-    pub(crate) async fn take_lock(&mut self, nodes: &Nodes, name: &str, is_wide: bool) -> Result<(), ClusterError> {
-        self.raised.insert(name.to_owned(), is_wide);
-        if is_wide {
+        self.raised.insert(watch.name.clone(), !watch.narrow);
+        if !watch.narrow {
             self.up_since.get_or_insert_with(Instant::now);
+            self.clock.start(&watch.name, &watch.table);
         }
         self.holders.resize_with(nodes.len(), || None);
         for (node, place) in self.holders.iter_mut().enumerate() {
@@ -89,6 +89,7 @@ impl Fence {
     /// Releases the named lock on every node. Errors are ignored: a broken session has lost the lock anyway.
     pub(crate) async fn lower(&mut self, name: &str) {
         self.raised.remove(name);
+        self.clock.stop(name);
         for holder in self.holders.iter_mut().flatten() {
             if holder.held.remove(name) {
                 let _ = holder.session.query(&format!("DO RELEASE_LOCK({})", quote_text(name))).await;
@@ -133,6 +134,8 @@ impl Fence {
             };
             return Err(ClusterError::NotNow(format!("The fence on {place} has lapsed, so clients may have written.")));
         }
+        // Each commit behind a fence comes here first.
+        self.clock.note_progress();
         Ok(())
     }
 
@@ -149,7 +152,8 @@ impl Fence {
 
     /// Releases all fence locks by closing their sessions.
     pub(crate) async fn close(&mut self) {
-        let closed = Self { time_up: self.time_up(), ..Self::default() };
+        self.clock.stop_all();
+        let closed = Self { time_up: self.time_up(), clock: self.clock.clone(), ..Self::default() };
         for holder in std::mem::replace(self, closed).holders.into_iter().flatten() {
             holder.session.close().await;
         }

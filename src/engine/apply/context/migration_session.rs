@@ -2,11 +2,14 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use super::saved_values::{SavedValues, VARIABLE_NAMES_QUERY};
 use crate::cluster::{ClusterError, Outcome, Rows, Session, quote_name};
-use crate::dml::{with_row_count, with_sysdate_as_now};
+use crate::dml::{last_sequence_values, with_row_count, with_sysdate_as_now};
 use crate::engine::apply::safeguard::speller::{NotDone, Ordered};
+use crate::engine::runtime::reporter::Reporter;
+use crate::event::Event;
 use crate::plan::{Plan, PlannedStatement, SessionStep};
 use crate::server_error;
 use crate::sql::{Dialect, RESET_CHARSET_SQL, TokenKind, tokens};
@@ -49,6 +52,10 @@ pub(crate) struct MigrationSession {
     pub(crate) forces_unique_checks: bool,
     /// The session's `timestamp` is one that several statements share, and SYSDATE() must give it too.
     pub(crate) shares_clock: bool,
+    /// Another session has run earlier statements, so this one lacks what they have drawn from sequences.
+    pub(crate) is_successor: bool,
+    /// What the migration's queries have returned and nobody has seen yet, each with the number of its statement.
+    pub(crate) results: Vec<(usize, Rows)>,
 }
 
 impl MigrationSession {
@@ -66,7 +73,9 @@ impl MigrationSession {
         for statement in plan.statements[first..].iter().take_while(|one| one.index <= to) {
             let is_new = statement.index > passed;
             for step in statement.source.steps.iter().filter(|step| is_new || step.constant && !step.sql.is_empty()) {
+                let shown = self.results.len();
                 self.step(step).await.map_err(|error| with_statement_location(error, statement))?;
+                self.results[shown..].iter_mut().for_each(|(of, _)| *of = statement.index);
             }
             self.done = statement.index;
         }
@@ -140,6 +149,23 @@ impl MigrationSession {
 
     /// Executes migration SQL in the migration's character set. With `looks_back`, `self.row_count` replaces `ROW_COUNT()` in it.
     pub(crate) async fn execute(&mut self, sql: &str, looks_back: bool) -> Result<Outcome, ClusterError> {
+        let sql = self.as_sent(sql, looks_back);
+        if self.is_successor {
+            self.refuse_lost_sequence_value(&sql).await?;
+        }
+        let names_checks = self.show_checks_to(&sql).await?;
+        self.use_migration_charset().await?;
+        let mut results = Vec::new();
+        let outcome = self.session.execute_reading(&sql, &mut results).await;
+        self.results.extend(results.into_iter().map(|rows| (self.done, rows)));
+        let outcome = self.finish_statement(outcome).await?;
+        if names_checks {
+            self.prevent_bulk_insert().await?;
+        }
+        Ok(outcome)
+    }
+
+    fn as_sent<'s>(&self, sql: &'s str, looks_back: bool) -> Cow<'s, str> {
         let mut sql = Cow::Borrowed(sql);
         if looks_back {
             sql = with_row_count(&sql, self.dialect, self.row_count).into();
@@ -147,14 +173,47 @@ impl MigrationSession {
         if self.shares_clock {
             sql = with_sysdate_as_now(&sql, self.dialect).into();
         }
-        let names_checks = self.show_checks_to(&sql).await?;
-        self.use_migration_charset().await?;
-        let outcome = self.session.execute(&sql, None).await;
-        let outcome = self.finish_statement(outcome).await?;
-        if names_checks {
-            self.prevent_bulk_insert().await?;
+        sql
+    }
+
+    /// No statement can set the last value of a sequence, so a new session cannot get it back.
+    async fn refuse_lost_sequence_value(&mut self, sql: &str) -> Result<(), ClusterError> {
+        for value in last_sequence_values(sql, self.dialect) {
+            if self.query_narrowed(value, &format!("SELECT {value} IS NULL LIMIT 1")).await?.scalar()? == Some(true) {
+                return Err(ClusterError::Unsupported(format!(
+                    "The value of `{value}` was lost with the run's earlier session, and would now be NULL. End the run with \
+                     `schema abort`, and apply the rest with that number written out."
+                )));
+            }
         }
-        Ok(outcome)
+        Ok(())
+    }
+
+    /// Shows what the migration's queries have returned.
+    pub(crate) fn show_results(&mut self, reporter: &Reporter<'_>) {
+        for (statement, rows) in self.results.drain(..) {
+            let (columns, rows) = (rows.column_names().to_vec(), texts(&rows).unwrap_or_default());
+            reporter.show(Event::QueryResult { statement, columns, rows });
+        }
+    }
+
+    /// As [`Self::query_narrowed`], for a query that must find the same rows as the statement, and may take up to `limit`.
+    pub(crate) async fn select_narrowed(
+        &mut self,
+        written: &str,
+        query: &str,
+        limit: Duration,
+    ) -> Result<Rows, ClusterError> {
+        let query = self.as_sent(query, true);
+        let is_foreign = !written.is_ascii() && self.charset.is_some();
+        if is_foreign {
+            self.use_migration_charset().await?;
+        }
+        let sets = self.session.query_all_within(&query, limit).await;
+        if is_foreign && self.session.is_usable() {
+            self.session.query(RESET_CHARSET_SQL).await?;
+        }
+        Ok(sets?.pop().unwrap_or_default())
     }
 
     /// Executes the statement `written` in a form that names key columns. Those names are UTF-8, whatever character set

@@ -4,6 +4,7 @@ mod aborts;
 pub(crate) mod copy_state;
 pub(crate) mod current_pass;
 pub(crate) mod fence;
+pub(crate) mod fence_clock;
 pub(crate) mod fingerprints;
 pub(crate) mod migration_session;
 pub(crate) mod saved_values;
@@ -28,7 +29,7 @@ use aborts::AbortCounter;
 use copy_state::CopyState;
 use current_pass::CurrentPass;
 use fence::Watcher;
-use migration_session::SessionKeeper;
+use migration_session::{MigrationSession, SessionKeeper};
 use timings::Timings;
 use tool_request::ToolRequest;
 
@@ -121,6 +122,14 @@ impl<'a> Context<'a> {
             _ => {}
         }
         self.run.reporter.report(event);
+    }
+
+    /// Notes the session whose statement must be killed if a signal drops the action.
+    pub(crate) fn note_working(&mut self, open: Option<&MigrationSession>) {
+        let place = |open: &MigrationSession| {
+            Some((self.nodes.all.iter().position(|it| it.name == open.session.node())?, open.session.thread_id()))
+        };
+        self.session.working = open.and_then(place);
     }
 
     pub(crate) fn hint(&self, text: impl Into<String>) {

@@ -18,6 +18,7 @@ pub(crate) struct SavedValues {
     /// The same without the variables whose name or value looks like a secret, and the names of those.
     pub(crate) public_script: String,
     pub(crate) secret_names: Vec<String>,
+    names: Vec<String>,
 }
 
 impl SavedValues {
@@ -34,7 +35,7 @@ impl SavedValues {
         let row = values.first().map(Vec::as_slice).unwrap_or_default();
         let last_id = row.first().and_then(|id| id.as_deref()?.parse().ok()).unwrap_or(0);
         let script = format!("SET SESSION last_insert_id = {last_id}");
-        let mut saved = Self { public_script: script.clone(), script, last_id, secret_names: Vec::new() };
+        let mut saved = Self { public_script: script.clone(), script, last_id, ..Self::default() };
         for ((name, kind), value) in variables(names).zip(row.get(1..).unwrap_or_default().chunks(3)) {
             let [Some(hex), Some(charset), Some(collation)] = value else {
                 saved.assign(name, "NULL", false);
@@ -55,7 +56,14 @@ impl SavedValues {
         saved
     }
 
+    /// The SET that restores these values in their own session, which has the `later` ones now.
+    pub(crate) fn script_after(&self, later: &Self) -> String {
+        let new = later.names.iter().filter(|name| !self.names.contains(name));
+        new.fold(self.script.clone(), |script, name| format!("{script}, @{} = NULL", quote_name(name)))
+    }
+
     fn assign(&mut self, name: &str, literal: &str, is_secret: bool) {
+        self.names.push(name.to_owned());
         let assignment = format!(", @{} = {literal}", quote_name(name));
         self.script += &assignment;
         match is_secret {

@@ -150,8 +150,8 @@ pub(crate) struct ToolRequest {
     pub(crate) takes_errors: bool,
     /// The row change has committed chunks, which a second start must not repeat. This overrides `takes_errors`.
     pub(crate) is_half_way: bool,
-    /// The row change is not tried whole: the client's session has counted too many rows, or only chunks can tell its values from those of clients.
-    pub(crate) takes_chunks: bool,
+    /// The client's session has counted too many rows for one write set.
+    pub(crate) is_too_large: bool,
     /// The SET that copies the client's user variables into the run's session, which executes the client's DML.
     pub(crate) values: Option<String>,
     /// Receives the result of the row change, to be passed on to the client's session.
@@ -162,9 +162,9 @@ pub(crate) struct ToolRequest {
     pub(crate) first_warning: Option<Warning>,
     /// What the client's earlier fills have stored.
     pub(crate) fingerprints: Fingerprints,
-    /// The run's statement, if it belongs to a fill. Its chunks take their fingerprints while they hold their rows.
+    /// The run's statement, if it belongs to a fill. Its fingerprints are taken while it holds its rows.
     pub(crate) fill: Option<Fill>,
-    /// Those fingerprints, once the last chunk has committed.
+    /// Those fingerprints, once it has committed.
     pub(crate) filled: Slot<Vec<u64>>,
 }
 

@@ -8,6 +8,7 @@ use tokio::time::Instant;
 use tracing::{Instrument, Span, info_span};
 
 use super::executor::Executor;
+use super::fence_limit::FenceLimit;
 use crate::balancer::FleetSaved;
 use crate::engine::apply::context::{Context, answer_for_error};
 use crate::engine::apply::nodes::Nodes;
@@ -15,6 +16,7 @@ use crate::engine::apply::safeguard::gtid::Reserved;
 use crate::engine::apply::sender::binlog;
 use crate::engine::apply::step::turn;
 use crate::engine::runtime::journal_writer::JournalError;
+use crate::engine::runtime::signals::Hangup;
 use crate::engine::runtime::signals::{Signals, Stop};
 use crate::event::Event;
 use crate::plan::{Method, Plan};
@@ -30,7 +32,7 @@ pub(crate) async fn drive(
     signals: &mut Signals,
 ) -> (Ending, Option<String>) {
     let run = info_span!("run", id = %executor.cx.run.reporter.run_id());
-    let mut stopped_at = None;
+    let (mut stopped_at, mut fence_limit) = (None, FenceLimit::of(&executor.cx));
     let mut effects = machine.step(Input::Start);
     loop {
         let command = match effects.pop() {
@@ -60,7 +62,11 @@ pub(crate) async fn drive(
         let span = span_of(&executor.cx.nodes, executor.cx.plan, run.clone(), machine.state().pass, &command.action);
         let worked = |cx: &Context<'_>| cx.run.reporter.elapsed() - cx.timings.seconds.paused;
         let (pass, before) = (machine.state().pass, worked(&executor.cx));
-        effects = run_action(executor, machine, signals, command).instrument(span).await;
+        fence_limit.follow(&command.action, pass);
+        effects = run_action(executor, machine, (signals, &mut fence_limit), command).instrument(span).await;
+        if fence_limit.is_reached {
+            executor.cx.watcher.fence.close().await;
+        }
         *executor.cx.timings.pass_seconds.entry(pass).or_default() += worked(&executor.cx) - before;
         if well && machine.state().fault.is_some() {
             stopped_at = node.map(|node| executor.cx.nodes.name(node));
@@ -86,11 +92,26 @@ fn node_to_blame(state: &State, action: &Action) -> Option<usize> {
     action.node().or_else(|| state.nodes.iter().position(|node| !node.in_service()))
 }
 
-/// Journals an action and executes it, while listening for signals and for the loss of the lease.
+/// Waits for a reason to stop the run at once: a signal, or a fence that has stood for too long. After a hangup it stops at its next
+/// checkpoint instead.
+async fn next_interrupt(signals: &mut Signals, fence_limit: &mut FenceLimit<'_>, hangup: &Hangup) -> String {
+    loop {
+        tokio::select! {
+            biased;
+            () = signals.next() => match signals.is_hangup() {
+                true => hangup.note(signals.cause()),
+                false => return signals.cause(),
+            },
+            cause = fence_limit.until_reached() => return cause,
+        }
+    }
+}
+
+/// Journals an action and executes it, while listening for interrupts and for the loss of the lease.
 async fn run_action(
     executor: &mut Executor<'_>,
     machine: &mut Machine,
-    signals: &mut Signals,
+    (signals, fence_limit): (&mut Signals, &mut FenceLimit<'_>),
     command: Command,
 ) -> Vec<Effect> {
     let Command { id, action } = command;
@@ -126,12 +147,8 @@ async fn run_action(
                     machine.step(Input::Interrupt(cause));
                     break Answer::Cancelled;
                 }
-                () = signals.next() => {
-                    if signals.is_hangup() {
-                        hangup.note(signals.cause());
-                        continue;
-                    }
-                    let asked = machine.step(Input::Interrupt(signals.cause()));
+                cause = next_interrupt(signals, fence_limit, &hangup) => {
+                    let asked = machine.step(Input::Interrupt(cause));
                     if let [Effect::End(_)] = asked[..] {
                         return asked;
                     }

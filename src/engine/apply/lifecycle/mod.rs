@@ -4,6 +4,7 @@ pub(crate) mod applied_files;
 pub(crate) mod balancers;
 pub(crate) mod drive;
 pub(crate) mod executor;
+mod fence_limit;
 pub(crate) mod survey;
 
 use futures_util::future::LocalBoxFuture;
@@ -11,10 +12,11 @@ use serde_json::{Value, json};
 
 use super::context::Context;
 use super::context::tool_request::ToolRequest;
+use super::method::rows;
 use super::sender::binlog;
 use super::step::{members, stall_limit};
 use super::watch::write_watch;
-use super::{earlier, session, trigger_cache, verify};
+use super::{backfill, earlier, session, trigger_cache, verify};
 use crate::consent::advice;
 use crate::engine::Signals;
 use crate::engine::apply::nodes::Nodes;
@@ -25,7 +27,7 @@ use crate::engine::runtime::past_runs::{PROGRAM_DIGESTS_KEY, program_digests};
 use crate::event::{Aborts, Event};
 use crate::migration::FileSummary;
 use crate::ordering::AWAITING_DROP_PREFIX;
-use crate::plan::Plan;
+use crate::plan::{Method, Plan};
 use crate::run::{Ending, FaultKind, Goal, Machine, Outcome, RunPlan, Standing, State, WayOn};
 use crate::text::seconds;
 use executor::Executor;
@@ -95,6 +97,9 @@ async fn clean_up(executor: &mut Executor<'_>, state: &State, ending: &mut Endin
     }
     cx.set_mode(Mode::CLEAN_UP);
     cx.nodes.sender.end_series().await;
+    if cx.pass.method() == Some(Method::Rows) && ending.outcome != Outcome::Done {
+        Box::pin(leave_row_change(cx, state, ending)).await;
+    }
     wind_up(cx, ending, state.goal, executor.gone_are_out).await;
     ending.outgrown = cx.outgrown && ending.outcome == Outcome::Refused;
     if ending.outcome.is_final()
@@ -102,6 +107,20 @@ async fn clean_up(executor: &mut Executor<'_>, state: &State, ending: &mut Endin
         && let Err(error) = binlog::align_gtid_positions(cx).await
     {
         ending.left.push(format!("The GTID positions of the nodes may differ until the next roll: {error}"));
+    }
+}
+
+/// Says which rows an unfinished row change has changed. After a signal, its fences take their triggers along.
+async fn leave_row_change(cx: &mut Context<'_>, state: &State, ending: &mut Ending) {
+    let fault = state.fault.as_ref().map(|fault| fault.kind);
+    if fault == Some(FaultKind::Interrupted)
+        && cx.watcher.fence.is_up()
+        && let Err(error) = rows::withdraw_fences(cx).await
+    {
+        tracing::info!("The triggers of a fence stay: {error}");
+    }
+    if fault != Some(FaultKind::LeaseLost) {
+        ending.left.extend(backfill::describe_progress(cx).await);
     }
 }
 

@@ -3,9 +3,11 @@
 use tokio::time::Instant;
 
 use crate::cluster::ClusterError;
-use crate::engine::apply::backfill::{Count, Stage, run_unit, run_unit_in_batch, stage_of, with_progress};
+use crate::engine::apply::backfill::{
+    Count, Stage, kill_dropped_statement, run_unit, run_unit_in_batch, stage_of, with_progress,
+};
 use crate::engine::apply::context::{Context, answer_for_error};
-use crate::engine::apply::step::standby_fence;
+use crate::engine::apply::step::standby_fence::{self, Need};
 use crate::engine::apply::watch::{catch_up, write_watch};
 use crate::engine::runtime::signals::Stop;
 use crate::event::Event;
@@ -81,9 +83,24 @@ fn report_finished(cx: &mut Context<'_>, Count { changed: rows, chunks, .. }: Co
     }
 }
 
+/// After a signal, while a fence is up: removes the triggers that the stopped run can do without.
+pub(crate) async fn withdraw_fences(cx: &mut Context<'_>) -> Result<(), ClusterError> {
+    // The chunk that the signal has dropped would hold the triggers' table.
+    kill_dropped_statement(cx).await;
+    match stage_of(cx, cx.pass.first_index()).await? {
+        Stage::NotBegun => remove_fences(cx).await,
+        Stage::HalfWay => {
+            let standby =
+                Vec::from_iter(cx.pass.statements().into_iter().flat_map(|it| standby_fence::of(cx, it, Need::Chunks)));
+            catch_up::withdraw_fences(cx, &standby).await
+        }
+        Stage::Done => Ok(()),
+    }
+}
+
 /// After a failure. Once rows have changed, the triggers stay and record what clients write until `resume`.
 async fn remove_fences(cx: &mut Context<'_>) -> Result<(), ClusterError> {
-    if matches!(stage_of(cx, cx.pass.first_index()).await?, Stage::NotBegun) {
+    if stage_of(cx, cx.pass.first_index()).await? == Stage::NotBegun {
         write_watch::remove_standby(cx, cx.pass.statements()).await?;
         write_watch::take_back(cx).await?;
     }
@@ -94,7 +111,7 @@ async fn remove_fences(cx: &mut Context<'_>) -> Result<(), ClusterError> {
 async fn prepare_watches(cx: &mut Context<'_>) -> Result<(), Answer> {
     let statements = cx.pass.statements();
     // Only a statement that is alone in its pass can get chunks behind a fence.
-    let standby = if let [alone] = statements[..] { standby_fence::of(cx, alone) } else { Vec::new() };
+    let standby = if let [alone] = statements[..] { standby_fence::of(cx, alone, Need::Chunks) } else { Vec::new() };
     let stage = match write_watch::tables(cx.pass).next().is_some() || !standby.is_empty() {
         true => stage_of(cx, cx.pass.first_index()).await.map_err(answer_for_error)?,
         false => Stage::NotBegun,
@@ -112,7 +129,7 @@ async fn prepare_watches(cx: &mut Context<'_>) -> Result<(), Answer> {
         Stage::NotBegun if write_watch::are_any_due(cx.pass) => catch_up::catch_up(cx, true).await,
         Stage::HalfWay => {
             if let [alone] = statements[..] {
-                standby_fence::raise(cx, alone).await.map_err(answer_for_error)?;
+                standby_fence::raise(cx, alone, Need::Chunks).await.map_err(answer_for_error)?;
             }
             catch_up::before_rest_of_rows(cx, &standby).await
         }

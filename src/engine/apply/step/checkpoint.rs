@@ -30,6 +30,7 @@ pub(crate) async fn between_chunks(cx: &mut Context<'_>, session: Option<&mut Se
     for node in std::mem::take(&mut cx.nodes.newly_silent) {
         cx.hint(format!("Node {} does not answer. The chunks go on without it.", cx.nodes.name(node)));
     }
+    cx.watcher.fence.clock.note_progress();
     if !cx.watcher.fence.is_up() {
         cx.pacer.sleep_for_throttle(&cx.run).await;
     }

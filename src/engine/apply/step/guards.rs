@@ -69,7 +69,8 @@ pub(crate) async fn add_local_guards(cx: &mut Context<'_>, node: usize, state: &
     for (place, guards) in guards_of(cx.pass).into_iter().filter(|(place, _)| *place < done) {
         let before = cx.pass.sql_to_send(place, Direction::Forward).map(|(.., before)| before).unwrap_or_default();
         let before = before.set(ANY_DATE);
-        let list = Vec::from_iter(guards.local.iter().map(|trigger| NodeDdl::new(node, &before, &trigger.create)));
+        let as_sent = guards.local.iter().map(|trigger| trigger.as_sent(&before));
+        let list = Vec::from_iter(as_sent.map(|(setup, sql)| NodeDdl::new(node, &setup, &sql)));
         if let Err(error) = cx.sender().on_each_node_unbarred(&list, None).await {
             return answer_for_error(error.into());
         }
@@ -186,7 +187,7 @@ pub(crate) async fn add_missing(
     }
     list.dedup_by(|one, other| one.sql == other.sql);
     for ddl in list {
-        cx.sender().in_toi(&ToiStatement::own(before, &ddl.sql)).await?;
+        cx.sender().in_toi(&ToiStatement::own(&ddl.setup, &ddl.sql)).await?;
     }
     Ok(())
 }

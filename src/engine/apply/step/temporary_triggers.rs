@@ -19,7 +19,7 @@ pub(crate) async fn create_trigger_ddl(
     setup: &SessionSetup,
     trigger: &GuardObject,
 ) -> Result<NodeDdl, ClusterError> {
-    let (mut sql, dialect) = (trigger.create.clone(), Dialect::new(observer.version()?));
+    let ((setup, mut sql), dialect) = (trigger.as_sent(setup), Dialect::new(observer.version()?));
     let words = tokens(&sql, dialect);
     let row = words.windows(2).find(|two| two[0].is_word(&sql, "EACH") && two[1].is_word(&sql, "ROW"));
     let moment = words.windows(2).find(|two| two[0].is_any(&sql, &["BEFORE", "AFTER"]));
@@ -36,7 +36,7 @@ pub(crate) async fn create_trigger_ddl(
             sql.insert_str(row[1].span.end as usize, &precedes_clause(first));
         }
     }
-    Ok(NodeDdl::new(node, setup, &sql).dated_ahead())
+    Ok(NodeDdl::new(node, &setup, &sql).dated_ahead())
 }
 
 /// Makes AFTER triggers of a table again, each named with its node. `new_body` gets a trigger's name and present body.

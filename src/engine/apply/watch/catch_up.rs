@@ -2,13 +2,14 @@
 
 use super::signs::{self, Bypass};
 use super::write_watch::{self, watches_due, watches_ending_here};
-use super::{checksums, fenced_source, stops};
+use super::{checksums, fenced_source, stops, withdrawal};
 use crate::cluster::ClusterError;
 use crate::consent::Risk;
 use crate::engine::apply::context::current_pass::CurrentPass;
 use crate::engine::apply::context::{Context, answer_for_error};
 use crate::engine::apply::replay::records::Records;
 use crate::engine::apply::replay::{Findings, Replayer};
+use crate::engine::apply::step::guards;
 use crate::plan::{Replay, SourceCheck, WRITTEN_KEYS_TABLE, Watch, WatchRecord};
 use crate::run::Answer;
 
@@ -45,12 +46,30 @@ pub(crate) async fn refuse_lost_fences(cx: &mut Context<'_>, standby: &[Watch]) 
         if !write_watch::lacks_triggers(cx, fence).await.map_err(answer_for_error)? {
             continue;
         }
-        if !accepts_loss(cx, fence) {
+        let may_go_on = async |cx: &mut Context<'_>| {
+            Ok::<_, Answer>(
+                accepts_loss(cx, fence) || withdrawal::is_unwritten(cx, fence).await.map_err(answer_for_error)?,
+            )
+        };
+        if !may_go_on(cx).await? {
             return Err(stops::fence_lost(fence));
         }
+        write_watch::raise(cx, [fence].into_iter()).await.map_err(answer_for_error)?;
         write_watch::restore_triggers(cx, fence).await.map_err(answer_for_error)?;
+        // The triggers have waited for the transactions that were open.
+        if !may_go_on(cx).await? {
+            guards::remove(cx, 0..cx.nodes.len(), fence.triggers.iter()).await.map_err(answer_for_error)?;
+            return Err(stops::fence_lost(fence));
+        }
     }
     Ok(())
+}
+
+/// After a signal, while the chunks of the present pass are half done: see [`withdrawal`].
+pub(crate) async fn withdraw_fences(cx: &mut Context<'_>, standby: &[Watch]) -> Result<(), ClusterError> {
+    let fences = recording_fences(cx.pass, standby).filter(|fence| !fence.narrow);
+    let fences = Vec::from_iter(fences.filter(|fence| cx.watcher.made.contains(&fence.name)).cloned());
+    if fences.is_empty() { Ok(()) } else { withdrawal::withdraw(cx, fences).await }
 }
 
 fn recording_fences<'w, 'p: 'w>(pass: CurrentPass<'p>, standby: &'w [Watch]) -> impl Iterator<Item = &'w Watch> {

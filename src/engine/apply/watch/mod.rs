@@ -6,4 +6,5 @@ mod fenced_source;
 pub(crate) mod signs;
 mod span;
 pub(super) mod stops;
+mod withdrawal;
 pub(crate) mod write_watch;

@@ -73,7 +73,7 @@ pub(super) fn fence_lost(watch @ Watch { table, .. }: &Watch) -> Answer {
     writes_missed(
         watch,
         &format!(
-            "{table} has lost the run's triggers while the run stood still, so it is unknown what clients have written there. Such \
+            "{table} was without the run's triggers while the run stood still, and clients may have written there. Such \
          writes have found some rows done, and others not."
         ),
     )

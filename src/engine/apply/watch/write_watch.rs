@@ -17,10 +17,9 @@ use crate::engine::shadow_table::own_triggers::list_triggers;
 use crate::plan::{
     GuardObject, Method, PlannedStatement, Replay, WRITTEN_KEYS_COLUMNS, WRITTEN_KEYS_TABLE, Watch, WatchRecord,
 };
-use crate::run::Answer;
+use crate::run::{Answer, describe_watched};
 use crate::server_error;
 use crate::sql::TableName;
-use crate::text::first_few;
 
 /// Before a pass: drops the triggers of watches that have ended, and creates those that begin. `has_begun`: an earlier process has
 /// changed rows in this pass, under these watches.
@@ -290,13 +289,10 @@ pub(crate) async fn end(cx: &mut Context<'_>, for_good: bool) -> Result<(), Clus
 
 /// A sentence about the watch triggers that a stopped run leaves in place, if there are any.
 pub(crate) fn describe_leftover_triggers(cx: &Context<'_>) -> Option<String> {
-    let mut standby = Vec::from_iter(cx.pass.statements().into_iter().flat_map(|it| standby_fence::of(cx, it)));
+    let mut standby = Vec::from_iter(cx.pass.statements().into_iter().flat_map(|it| standby_fence::all_of(cx, it)));
     standby.retain(|fence| cx.watcher.made.contains(&fence.name));
-    let tables = BTreeSet::from_iter(live(cx.pass).chain(&standby).map(|watch| watch.table.to_string()));
+    let left = live(cx.pass).chain(&standby).filter(|watch| !cx.watcher.withdrawn.contains(&watch.name));
+    let tables = BTreeSet::from_iter(left.map(|watch| watch.table.to_string()));
     tables.first()?;
-    Some(format!(
-        "Triggers named `galera_schema_guard_w...` watch {}, and refuse no write while the run stands still. `schema resume` and \
-         `schema abort` remove them.",
-        first_few(&Vec::from_iter(tables))
-    ))
+    Some(describe_watched(&Vec::from_iter(tables)))
 }

@@ -154,7 +154,10 @@ impl<'a> DryRun<'a> {
     async fn hear(&mut self, announcement: Announcement) -> Result<Reply, Failure> {
         match announcement {
             Announcement::Statement(statement) => return self.before_statement(statement).await,
-            Announcement::Commit(digests) => self.sources.before_commit(&digests).await,
+            Announcement::Commit { digests, holds_locks } => {
+                self.sources.note_locks(holds_locks);
+                self.sources.before_commit(&digests).await;
+            }
             Announcement::Committed(statements) => self.sources.committed(&statements).await,
             Announcement::Unreadable => self.sources.forbid_replays(),
             Announcement::Filled(_) => {}
@@ -165,6 +168,7 @@ impl<'a> DryRun<'a> {
     /// Finds the care for a query or a row change. Its step gets that once the statement has run on the samples.
     async fn before_statement(&mut self, statement: Announced) -> Result<Reply, Failure> {
         self.foresight.answers.clone_from(&statement.answers);
+        self.sources.note_locks(statement.holds_locks);
         let (dialect, sent) = (statement.dialect, sent_statement(statement).await);
         let sql = sent.sql.clone();
         let name =

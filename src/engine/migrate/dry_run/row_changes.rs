@@ -10,10 +10,9 @@ use super::foresight::Foresight;
 use super::row_size::RowStatement;
 use super::tables::{Tables, names_in};
 use crate::config::Node;
-use crate::endpoint::{Stall, TriedWrite, WriteSet};
-use crate::engine::migrate::early_commit::reset_of;
+use crate::endpoint::{Occasion, Stall, TriedWrite, WriteSet};
 use crate::engine::migrate::question::{Inquiry, StatementName};
-use crate::engine::migrate::row_change::{question_on_chunks, why_not_chunked, why_rollback_needs_it_whole};
+use crate::engine::migrate::row_way::{HandedOver, RowWay};
 use crate::engine::migrate::stall;
 use crate::engine::migrate::statement_plan::warnings_of;
 use crate::engine::migrate::tool_session::ToolSession;
@@ -250,19 +249,24 @@ impl Series {
         }
         let answers = std::mem::take(&mut foresight.answers);
         let name = StatementName::new(session.default_database(), &write.sql, write.dialect, &answers);
+        let is_counted = write.is_too_large(0, self.size.rows().unwrap_or(0), self.row, settings.policy.max_stall);
+        let occasion = if is_counted { Occasion::IsTooLarge } else { Occasion::MayBeLarge };
+        let handed_over = HandedOver { name: &name, occasion, expects_rollback: write.expects_rollback };
         loop {
             let planned = match foresight.plan(session, (&name, write.dialect), self.size.rows(), &[]).await {
                 Ok(planned) => planned,
                 Err(failure) => return self.step.notes.push(format!("It could not be planned. {}", failure.message)),
             };
-            let why_whole = why_rollback_needs_it_whole(&planned.plan, write.expects_rollback, &name);
-            match question_on_chunks(&name, &planned.plan.shown()) {
-                Some(question) if is_too_large && why_whole.is_none() && !foresight.terms.has_answered(&question) => {
+            let why_whole = match handed_over.way(&planned, &foresight.terms) {
+                RowWay::Asks(question) if is_too_large && !foresight.terms.has_answered(&question) => {
                     foresight.terms.accept(&question);
                     self.step.ask(question);
+                    continue;
                 }
-                _ => return self.follow_plan(planned, (is_too_large, why_whole), write.expects_rollback),
-            }
+                RowWay::ByPlan | RowWay::Asks(_) => None,
+                RowWay::AsWritten(why) | RowWay::Lost(why) => Some(why),
+            };
+            return self.follow_plan(planned, (is_too_large, why_whole), write.expects_rollback);
         }
     }
 
@@ -273,10 +277,8 @@ impl Series {
         expects_rollback: bool,
     ) {
         let plan = plan.into_shown();
-        let why_whole = why_whole.or_else(|| why_not_chunked(&plan, &findings));
         if is_too_large && why_whole.is_none() {
-            let stays = expects_rollback && reset_of(&plan).is_none();
-            self.commits = if stays { Commits::InChunksWithoutRollback } else { Commits::InChunks };
+            self.commits = if expects_rollback { Commits::InChunksWithoutRollback } else { Commits::InChunks };
             self.step.warnings = warnings_of(&plan, &findings);
             self.step.seconds = plan.statements.iter().map(|statement| statement.estimate.total_seconds).sum();
             return;

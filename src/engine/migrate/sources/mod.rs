@@ -126,7 +126,7 @@ impl Care {
 impl<'a> Sources<'a> {
     pub(super) fn new(connector: &'a Connector, is_dry: bool) -> Self {
         let (ledger, programs, uncommitted, fingerprints) = Default::default();
-        let probe = Probe { connector, tools_node: String::new(), is_dry };
+        let probe = Probe { connector, tools_node: String::new(), is_dry, is_hurried: false };
         Self {
             probe,
             ledger,
@@ -202,11 +202,9 @@ impl<'a> Sources<'a> {
         self.ledger.take_unsaved(has_failed)
     }
 
-    /// Forgets a fill whose columns were reset.
-    pub(super) fn take_back(&mut self, digest: &str) {
-        self.ledger.remove(|step| step.sent.digest == digest);
-        self.fingerprints.by_fill().remove(digest);
-        self.replays.remove(digest);
+    /// Notes whether the tool's transaction holds locks during what follows. Clients wait for those, so no large table is read then.
+    pub(super) fn note_locks(&mut self, holds_locks: bool) {
+        self.probe.is_hurried = holds_locks;
     }
 
     /// The tool has run something whose effect on the rows is unknown, so no fill is computed again after it.
@@ -430,11 +428,6 @@ impl<'a> Sources<'a> {
         !target.columns().is_empty() && !create.columns.iter().any(is_set)
     }
 
-    /// Whether the columns of a fill are known to hold no value of a client.
-    pub(super) async fn is_untouched(&self, fill: &Fill, stored: &Fingerprints) -> bool {
-        self.probe.clients_rows(fill, stored).await.is_some_and(|rows| rows.is_empty())
-    }
-
     async fn check_targets_and_keys(&mut self, care: &mut Care) -> Result<(), ClusterError> {
         if let Some(query) = &care.concerns.overwrites
             && self.probe.count(query).await? > 0
@@ -521,6 +514,7 @@ impl<'a> Sources<'a> {
 
     /// Notes what these statements have left.
     pub(super) async fn committed(&mut self, statements: &[Committed]) {
+        self.note_locks(false);
         let (mut changed, mut fills) = (Vec::new(), BTreeMap::new());
         for Committed { digest, is_sure } in statements {
             let Some(AfterCommit { changes, fill, is_of_rows, .. }) = self.uncommitted.remove(digest) else {

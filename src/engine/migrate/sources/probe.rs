@@ -23,6 +23,8 @@ use crate::usage::Program;
 
 /// The most rows of a table that gets checksums. The tool waits for that scan, even if it only reads one row.
 pub(super) const MOST_COMPARED_ROWS: u64 = 1_000_000;
+/// The same while the tool's transaction holds locks.
+const MOST_ROWS_UNDER_LOCKS: u64 = 10_000;
 const SEE_ALL_COMMITS: &str = "SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1";
 
 pub(super) struct Probe<'a> {
@@ -30,6 +32,8 @@ pub(super) struct Probe<'a> {
     /// The node of the tool's sessions. It is asked last, because the tool may have locked its tables there.
     pub(super) tools_node: String,
     pub(super) is_dry: bool,
+    /// The tool's transaction holds locks.
+    pub(super) is_hurried: bool,
 }
 
 impl Probe<'_> {
@@ -99,7 +103,14 @@ impl Probe<'_> {
     pub(super) async fn checksums(&self, sources: &[SourceColumn]) -> Vec<Evidence> {
         let Some(first) = sources.first() else { return Vec::new() };
         let read = self.ask(async |session| {
-            if rows(session, if self.is_dry { &first.first_table } else { &first.table }).await? > MOST_COMPARED_ROWS {
+            let rows = rows(session, if self.is_dry { &first.first_table } else { &first.table }).await?;
+            if self.is_hurried && rows > MOST_ROWS_UNDER_LOCKS {
+                return Ok(Err(
+                    "the tool's transaction held locks, and a scan of that table would have kept clients waiting"
+                        .to_owned(),
+                ));
+            }
+            if rows > MOST_COMPARED_ROWS {
                 return Ok(Err(format!("its table has over {} rows", thousands(MOST_COMPARED_ROWS))));
             }
             match self.is_dry {
@@ -118,7 +129,9 @@ impl Probe<'_> {
     pub(super) async fn may_fingerprint(&self, fill: &Fill) -> bool {
         let Some(first) = fill.replay.updates.first().filter(|_| !self.is_dry) else { return false };
         let rows = self.ask(async |session| rows(session, &first.parts.table).await).await;
-        rows.is_ok_and(|rows| rows <= MOST_FINGERPRINTS)
+        // A further statement of a fill begins with a scan for the values of clients.
+        let most = if self.is_hurried && fill.earlier.is_some() { MOST_ROWS_UNDER_LOCKS } else { MOST_FINGERPRINTS };
+        rows.is_ok_and(|rows| rows <= most)
     }
 
     /// Before a further statement of a fill: the rows in which clients have stored a value since the last one.

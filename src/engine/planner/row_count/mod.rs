@@ -15,11 +15,13 @@ use crate::dml::DeleteHistory;
 use crate::dml::{Chunks, Head, MatchedRows, Selection, written_rows_query};
 use crate::engine::scratch::session::{self, only_reads};
 use crate::plan::facts::{TableFacts, TableName};
-use crate::plan::{Analysis, Deletion, MAX_ROWS_PER_TRANSACTION, RowBytes, StatementRole, max_unchunked_rows};
+use crate::plan::{Analysis, Deletion, MAX_ROWS_PER_TRANSACTION, RowBytes, RowWork, StatementRole, max_unchunked_rows};
 use crate::sql::Dialect;
 
 /// A count that takes longer is given up.
-const COUNT_TIMEOUT: Duration = Duration::from_secs(2);
+pub(crate) const COUNT_TIMEOUT: Duration = Duration::from_secs(2);
+/// A statement of a transaction that examines more rows is counted, because the estimates of many would add up to too much.
+const UNCOUNTED_ROWS: u64 = 100;
 
 /// How many rows EXPLAIN expects a row change to examine. EXPLAIN evaluates functions, also those in views, so it is not asked
 /// if one could have side effects. Nor is it asked about a row that is named by the key of its `parts`.
@@ -72,14 +74,14 @@ pub(crate) async fn count_matched(
 }
 
 /// The rows that a statement writes, however many it reads, if they are at `most` so many.
-async fn rows_written_if_few(
+pub(crate) async fn rows_written_if_few(
     session: &mut Session,
-    analysis: &Analysis,
+    (sql, dialect): (&str, Dialect),
     tables: &[TableName],
     most: u64,
     limit: Duration,
 ) -> Option<u64> {
-    let query = written_rows_query(&analysis.source.sql, analysis.dialect)?;
+    let query = written_rows_query(sql, dialect)?;
     if !only_reads(session, &query, tables).await {
         return None;
     }
@@ -103,7 +105,8 @@ impl Counter<'_> {
         self.limit.min(COUNT_TIMEOUT)
     }
 
-    async fn count(&self, session: &mut Session, analysis: &mut Analysis) {
+    /// `is_fed`: an earlier statement stores rows or values in one of its tables, so today's matches say nothing.
+    async fn count(&self, session: &mut Session, analysis: &mut Analysis, is_fed: bool) {
         let tables =
             Vec::from_iter(BTreeSet::from_iter(analysis.effect.tables.iter().chain(&analysis.mentions).cloned()));
         let (facts, sql) = (&analysis.backfill, (&*analysis.source.sql, analysis.dialect));
@@ -129,14 +132,18 @@ impl Counter<'_> {
         let (most, large_above) =
             (row.max_unchunked_rows(max_unchunked_rows(self.max_stall)), row.max_rows_without_consent(self.max_stall));
         let mut few = examined.filter(|rows| *rows <= most);
-        // Such chunks cost a fence or a question, so the rows that match decide, and not those that are examined.
-        if few.is_none() && has_chunks && facts.rows.as_ref().is_some_and(|rows| !rows.chunks_freely()) {
-            few = rows_written_if_few(session, analysis, &tables, most, self.patience()).await;
+        // The rows that match decide, and not those that are examined. Where chunks need no question, the run can still count them.
+        let is_left_to_run = is_fed && facts.rows.as_ref().is_some_and(RowWork::chunks_freely);
+        if few.is_none() && has_chunks && !is_left_to_run {
+            few = rows_written_if_few(session, sql, &tables, most, self.patience()).await;
+        } else if few > Some(UNCOUNTED_ROWS) && facts.rows.as_ref().is_some_and(|rows| rows.transaction.is_some()) {
+            let written = rows_written_if_few(session, sql, &tables, most, self.patience()).await;
+            few = written.map(|rows| rows * targets).or(few);
         }
         if !has_chunks && is_counted && (few.is_none() || rows > most) {
             few = Some(rows).filter(|rows| *rows <= large_above);
         } else if !has_chunks && few.is_none() {
-            let written = rows_written_if_few(session, analysis, &tables, large_above / targets, self.limit).await;
+            let written = rows_written_if_few(session, sql, &tables, large_above / targets, self.limit).await;
             few = written.map(|rows| rows * targets);
         }
         let expected = few.or(examined.map(|rows| rows.min(self.most_changed(analysis))));
@@ -150,6 +157,9 @@ impl Counter<'_> {
             }
             is_known &= self.count_deleted(session, &mut deletion, &counted).await.is_ok();
             is_few &= is_known && (!has_chunks || deletion.min_cascaded_rows(false) <= Some(most));
+            if is_fed {
+                deletion.forget_counts();
+            }
             analysis.backfill.deletes = Some(deletion);
         }
         (analysis.backfill.few, analysis.backfill.expected, analysis.backfill.row_bytes) =
@@ -221,6 +231,7 @@ pub(super) async fn count_rows(
     let mut session = connector.session(node).await.ok();
     let counter = Counter { sizes, max_stall, limit };
     let (mut database, mut changed, mut has_ddl) = (None, BTreeSet::new(), false);
+    let mut fed = BTreeSet::new();
     for analysis in &mut analyses[..=last] {
         let Some(session) = session.as_mut().filter(|session| session.is_usable()) else { return };
         if let Some(name) = analysis.source.database.as_ref().filter(|name| database.as_ref() != Some(*name)) {
@@ -240,7 +251,8 @@ pub(super) async fn count_rows(
         if is_wanted(analysis) && DeleteHistory::read(&analysis.source.sql, analysis.dialect).is_some() {
             Box::pin(counter.count_history(session, analysis)).await;
         } else if is_wanted(analysis) {
-            Box::pin(counter.count(session, analysis)).await;
+            let is_fed = analysis.effect.tables.iter().any(|table| fed.contains(table));
+            Box::pin(counter.count(session, analysis, is_fed)).await;
             // Today's tables say nothing about those that an earlier statement has changed.
             if !analysis.backfill.few && !has_ddl && !analysis.effect.tables.iter().any(|table| changed.contains(table))
             {
@@ -250,6 +262,9 @@ pub(super) async fn count_rows(
         }
         has_ddl |= analysis.role == StatementRole::Change;
         changed.extend(analysis.effect.names.iter().cloned());
+        if analysis.role == StatementRole::Rows && analysis.backfill.deletes.is_none() {
+            fed.extend(analysis.effect.names.iter().cloned());
+        }
     }
     if let Some(session) = session {
         session.close().await;

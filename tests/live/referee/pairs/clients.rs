@@ -15,6 +15,8 @@ pub struct Client {
 pub enum Manner {
     Usual,
     ChangesKeys,
+    /// It edits a row by storing a copy under a new key, and deleting the old row, in one transaction.
+    MovesByCopy,
     /// Its writes reach `t` by a foreign key's cascade.
     Cascades,
     /// It reads `SELECT *`, and writes every column back.
@@ -89,6 +91,16 @@ pub const CLIENTS: &[Client] = &[
         name: "changes-keys",
         statements: &[("UPDATE t SET <other key> WHERE <row>", Row::Loaded)],
         manner: Manner::ChangesKeys,
+        ..NONE
+    },
+    Client {
+        name: "moves-by-copy",
+        statements: &[(
+            "BEGIN NOT ATOMIC START TRANSACTION; <copy>; DELETE FROM t WHERE <row><only before>; COMMIT; END \
+             -- counts as: <copy>; DELETE FROM t WHERE <row><only before>",
+            Row::Loaded,
+        )],
+        manner: Manner::MovesByCopy,
         ..NONE
     },
     Client {

@@ -51,6 +51,11 @@ impl Combination {
             }
             Manner::WritesBothAlike => !self.shape.alike.is_empty() && !assigns_source,
             Manner::CopiesRows => self.shape.fills == "detail",
+            // For a moment the row is there twice, which a unique key forbids.
+            Manner::MovesByCopy => {
+                let has_unique_key = self.all(|it| it.constraints).iter().any(|sql| sql.contains("UNIQUE"));
+                self.habit == Habit::Text && !has_unique_key && !self.shape.sql.contains("UNIQUE")
+            }
             // Beside these shapes a write counts row by row, so a swap may be torn.
             Manner::SwapsValues if self.shape.is_row_by_row => false,
             Manner::SwapsValues => self.shape.write.starts_with("src") && !assigns_source,
@@ -231,7 +236,12 @@ impl Combination {
             let other = |(name, _, value): &Column| at(value, &number) + if *name == "src" { " + 251" } else { "" };
             // An odd number at the other end of the table, so that the row crosses the chunks.
             let mirrored = format!("({} - {number})", 2 * self.policy.rows + 1);
+            let copied = |column @ (name, _, value): &Column| {
+                if self.key().contains(column) { at(value, &mirrored) } else { (*name).into() }
+            };
+            let copy = format!("INSERT INTO t (<columns>) SELECT {} FROM t WHERE {}", list(&written, copied), row_is(&number));
             let texts = [
+                ("<copy>", copy),
                 ("#", number.clone()),
                 ("<write>", self.shape.write.into()),
                 ("<only before>", only_before.into()),
@@ -260,9 +270,7 @@ impl Combination {
     /// The leniency for rows that the client of this combination can make necessary.
     fn allowed(&self) -> Option<Leniency> {
         let (sql, manner) = (self.shape.sql, self.client.manner);
-        if manner == Manner::ChangesKeys && sql.starts_with("DELETE") {
-            Some(Leniency::MovedRow)
-        } else if manner == Manner::WritesBothAlike && sql.contains("WHERE cents IS NULL") {
+        if manner == Manner::WritesBothAlike && sql.contains("WHERE cents IS NULL") {
             Some(Leniency::FilledByClient)
         } else if self.shape.kind == Kind::Fill && self.traits.iter().any(|it| it.assigns_source) {
             Some(Leniency::SourceStays)

@@ -9,7 +9,6 @@ use crate::referee::snapshot::{Difference, Snapshot};
 /// What is known of a run that has left other rows than the plain client.
 pub struct Evidence<'a> {
     pub ending: Ending<'a>,
-    pub was_chunked: bool,
     /// The keys of the rows of `t` that the client's writes change, as [`written_keys`] finds them.
     pub written: BTreeSet<String>,
     /// How the rows differ from those that the migration leaves without a client.
@@ -37,9 +36,6 @@ impl Evidence<'_> {
     fn excuse(&self, row: &Difference, all: &[Difference]) -> Option<Leniency> {
         let Ending { case, story } = self.ending;
         let allows = |leniency: Leniency| case.words("allows").contains(&leniency.name());
-        if allows(Leniency::MovedRow) && self.was_chunked && self.has_escaped(row, all) {
-            return Some(Leniency::MovedRow);
-        }
         // The tables that a migration or a trigger fills have the key of `t` first.
         let key = self.written.iter().find(|key| row.begins_with(key))?;
         // A swap fills `t` itself, which clients must find complete.
@@ -65,14 +61,6 @@ impl Evidence<'_> {
         }
     }
 
-    /// Whether it is a surplus row of `t` under a key that the client has written, or a child of one.
-    fn has_escaped(&self, row: &Difference, all: &[Difference]) -> bool {
-        let is_surplus = |row: &Difference| row.column.is_none() && row.excess == Some(1);
-        let is_moved = |row: &Difference| row.table == "t" && is_surplus(row) && self.written.contains(&row.key);
-        let is_child =
-            || all.iter().any(|parent| is_moved(parent) && row.values.ends_with(&format!(",{}", parent.key)));
-        is_moved(row) || row.table != "t" && is_surplus(row) && is_child()
-    }
 }
 
 /// Those of `rows` that must not differ after `abort`: all but what the run fills, and what that sets off.

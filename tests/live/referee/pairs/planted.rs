@@ -103,7 +103,6 @@ impl Scene {
         let (ours, mut used) = (snapshot(rows), Used::new());
         let evidence = Evidence {
             ending: self.ending(),
-            was_chunked: true,
             written: written_keys(&snapshot(["1,0,0 2,0,0 4,0,0", "", ""]), &snapshot(["1,0,0 2,0,1 5,0,1", "", ""])),
             without_client: ours.differences(&[&snapshot(["1,10,1 2,20,1", "1 2", ""])]),
         };
@@ -225,11 +224,6 @@ fn scenes(leniency: Leniency) -> (Passed, Vec<Passed>) {
             let it = scene("-- allows: source-stays", &[DONE]);
             let never_filled = ["1,10,1 2,0,2", "1 2 2", ""];
             (it.leaves(stale_fill), vec![it.leaves(never_filled), scene("", &[DONE]).leaves(stale_fill)])
-        }
-        Leniency::MovedRow => {
-            let it = scene("-- allows: moved-row", &[DONE]);
-            let (escaped, not_moved) = (["1,10,1 2,21,2 5,0,1", "1 2 2", "9,5"], ["1,10,1 2,21,2 6,0,0", "1 2 2", ""]);
-            (it.leaves(escaped), Vec::from([lost_row, not_moved, other_table].map(|rows| it.leaves(rows))))
         }
     }
 }

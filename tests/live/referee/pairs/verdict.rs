@@ -57,7 +57,6 @@ pub async fn play(servers: &Servers, case: &Case) -> Result<Verdict, Trouble> {
         servers,
         ending: Ending { case, story: &story },
         plans: &plans,
-        was_chunked: methods.contains("parts"),
     };
     // The run may be open, and the next case would be refused for that.
     let mut verdict =
@@ -108,7 +107,6 @@ struct Hearing<'a> {
     servers: &'a Servers,
     ending: Ending<'a>,
     plans: &'a str,
-    was_chunked: bool,
 }
 
 impl Hearing<'_> {
@@ -163,7 +161,6 @@ impl Hearing<'_> {
         let alone = self.twin(migration, "", "").await?;
         let evidence = Evidence {
             ending: self.ending,
-            was_chunked: self.was_chunked,
             written: loaded.zip(written).map_or_default(|(loaded, written)| written_keys(&loaded, &written)),
             without_client: ours.differences(&Vec::from_iter(&alone)),
         };

@@ -41,7 +41,7 @@ pub(super) fn page(forecast: &Forecast, next: Option<&str>, detail: Detail) -> S
     }
     page.push_str("This was a dry run: nothing was changed.\n");
     if let Some(next) = next {
-        let label = if forecast.questions().iter().any(|question| !question.risk.is_offered()) {
+        let label = if forecast.questions().iter().any(|question| !question.is_offered()) {
             "To take these risks"
         } else {
             "Next"

@@ -110,7 +110,8 @@ impl<'p> Stopped<'p> {
             if is_forward {
                 for (setup, triggers) in local_guards() {
                     for trigger in triggers {
-                        script.write_local_ddl(node, &setup.set(ANY_DATE), &trigger.create, None).await?;
+                        let (setup, sql) = trigger.as_sent(&setup.set(ANY_DATE));
+                        script.write_local_ddl(node, &setup, &sql, None).await?;
                     }
                 }
             }
