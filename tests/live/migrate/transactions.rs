@@ -230,7 +230,7 @@ async fn a_rollback_leaves_no_row_changed() -> Result<(), Error> {
     assert_says(&asked, &["stay changed if the tool rolls back", "--accept large-write-set"]);
     assert_eq!(value(&sandbox, "SELECT COUNT(twice) FROM tx_undone.t").await?, "0");
 
-    let deploy = Deploy::start(&sandbox, "tx_undone", &["--accept", &super::restart::accepting(&asked, "no-rollback")]);
+    let deploy = Deploy::start(&sandbox, "tx_undone", &[&super::restart::accepting(&asked, "no-rollback")]);
     deploy.session(&["SET AUTOCOMMIT = 0", "ALTER TABLE t ADD twice INT", FILL, "COMMIT"]).await;
     assert_says(&deploy.exit(0).expect_code(0), &[" chunks"]);
     assert_eq!(value(&sandbox, "SELECT SUM(twice = 2 * id) FROM tx_undone.t").await?, LARGE.to_string());

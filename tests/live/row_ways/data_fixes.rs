@@ -23,8 +23,10 @@ const INVOICES: &str = "CREATE TABLE invoice (id INT PRIMARY KEY, year INT NOT N
     CREATE TABLE item (id INT PRIMARY KEY, invoice INT, FOREIGN KEY (invoice) REFERENCES invoice (id) ON DELETE CASCADE);
     INSERT INTO item SELECT seq, seq % 2000 + 1 FROM seq_1_to_4000;
     CREATE TABLE item_old LIKE item; CREATE TABLE invoice_old LIKE invoice; ANALYZE TABLE invoice, item";
-const PARENTS: &str = "INSERT INTO invoice_old SELECT * FROM invoice WHERE year < 2024; DELETE FROM invoice WHERE year < 2024;";
-const COUNTS: &str = "SELECT CONCAT_WS(' ', (SELECT COUNT(*) FROM shop.invoice), (SELECT COUNT(*) FROM shop.invoice_old),
+const PARENTS: &str =
+    "INSERT INTO invoice_old SELECT * FROM invoice WHERE year < 2024; DELETE FROM invoice WHERE year < 2024;";
+const COUNTS: &str =
+    "SELECT CONCAT_WS(' ', (SELECT COUNT(*) FROM shop.invoice), (SELECT COUNT(*) FROM shop.invoice_old),
     (SELECT COUNT(*) FROM shop.item), (SELECT COUNT(*) FROM shop.item_old))";
 
 async fn an_archiving_that_would_fail_changes_nothing() -> Result<(), Error> {
@@ -39,29 +41,42 @@ async fn children_and_parents_are_archived_online() -> Result<(), Error> {
     const OLD: &str = "FROM item WHERE invoice IN (SELECT id FROM invoice WHERE year < 2024)";
     let sandbox = shared().await;
     let config = load(&sandbox, INVOICES).await?;
-    let sql = format!("INSERT INTO item_old SELECT * {OLD}; SELECT ROW_COUNT() AS moved, COUNT(*) AS kept FROM item_old; DELETE {OLD}; {PARENTS}");
+    let sql = format!(
+        "INSERT INTO item_old SELECT * {OLD}; SELECT ROW_COUNT() AS moved, COUNT(*) AS kept FROM item_old; DELETE {OLD}; {PARENTS}"
+    );
     let ran = apply(&config, &sql, &[]).expect_code(0);
     assert!(ran.stdout.contains("moved\tkept\n3200\t3200\n"), "{}", ran.stdout);
-    assert!(ran.stderr.matches(" chunks").count() == 2 && !(ran.stdout + &ran.stderr).contains("Fences"), "{}", ran.stderr);
+    assert!(
+        ran.stderr.matches(" chunks").count() == 2 && !(ran.stdout + &ran.stderr).contains("Fences"),
+        "{}",
+        ran.stderr
+    );
     assert_eq!(everywhere(&sandbox, COUNTS).await?, "400 1600 800 3200");
     Ok(())
 }
 
 async fn the_rows_of_a_transaction_are_added_up() -> Result<(), Error> {
     const TABLE: &str = "CREATE TABLE hit (id INT PRIMARY KEY, n INT); INSERT INTO hit SELECT seq, 0 FROM seq_1_to_54000; ANALYZE TABLE hit";
-    const THIRDS: &str = "BEGIN; DELETE FROM hit WHERE id <= 18000 AND n = 0; DELETE FROM hit WHERE id > 36000 AND n = 0;
+    const THIRDS: &str =
+        "BEGIN; DELETE FROM hit WHERE id <= 18000 AND n = 0; DELETE FROM hit WHERE id > 36000 AND n = 0;
         DELETE FROM hit WHERE id BETWEEN 18001 AND 36000 AND n = 0; COMMIT";
     const LOOP: &str = "DELIMITER //\nBEGIN NOT ATOMIC START TRANSACTION;
         REPEAT DELETE FROM hit LIMIT 1000; UNTIL ROW_COUNT() = 0 END REPEAT; COMMIT; END//";
     let sandbox = shared().await;
     load(&sandbox, TABLE).await?;
     let config = with_policies(&sandbox, []);
-    assert_says(&apply(&config, THIRDS, &[]).expect_code(3), &["change about 54,000 rows in one transaction", "large-write-set@"]);
+    assert_says(
+        &apply(&config, THIRDS, &[]).expect_code(3),
+        &["change about 54,000 rows in one transaction", "large-write-set@"],
+    );
     assert_says(&apply(&config, LOOP, &[]).expect_code(3), &["large-write-set@"]);
     apply(&config, &THIRDS.replace("n = 0", "n = 1"), &[]).expect_code(0);
     // The plan cannot count the rows that an earlier statement lets match.
     let fed = format!("UPDATE hit SET n = 1; {}", THIRDS.replace("n = 0", "n = 1"));
-    assert_says(&apply(&config, &fed, &["--accept", "writes-rejected"]).expect_code(6), &["changes 54,000 rows", "large-write-set@"]);
+    assert_says(
+        &apply(&config, &fed, &["--accept", "writes-rejected"]).expect_code(6),
+        &["changes 54,000 rows", "large-write-set@"],
+    );
     assert_eq!(everywhere(&sandbox, "SELECT COUNT(*) FROM shop.hit").await?, "54000");
     schema_with(config.path(), &["abort", "--yes"]).expect_code(0);
     Ok(())
@@ -82,17 +97,28 @@ async fn queries_show_their_rows() -> Result<(), Error> {
         CREATE PROCEDURE tidy() BEGIN DELETE FROM tag WHERE name IS NULL; SELECT ROW_COUNT() AS tidied; END";
     let sandbox = shared().await;
     let config = load(&sandbox, TABLES).await?;
-    let ran = apply(&config, "DELETE FROM tag WHERE name = ''; SELECT * FROM tag; CALL tidy(); SELECT 'over' AS step", &[]).expect_code(0);
+    let ran =
+        apply(&config, "DELETE FROM tag WHERE name = ''; SELECT * FROM tag; CALL tidy(); SELECT 'over' AS step", &[])
+            .expect_code(0);
     assert!(ran.stdout.starts_with("id\tname\n1\tTulip\\tbed\n2\tNULL\ntidied\n1\nstep\nover\n"), "{}", ran.stdout);
-    let events = apply(&config, "DELETE FROM tag WHERE id = 9; SELECT name FROM tag", &["--format", "ndjson"]).expect_code(0).stdout;
-    assert!(events.contains(r#""kind":"query_result","statement":2,"columns":["name"],"rows":[["Tulip\tbed"]]"#), "{events}");
+    let events = apply(&config, "DELETE FROM tag WHERE id = 9; SELECT name FROM tag", &["--format", "ndjson"])
+        .expect_code(0)
+        .stdout;
+    assert!(
+        events.contains(r#""kind":"query_result","statement":2,"columns":["name"],"rows":[["Tulip\tbed"]]"#),
+        "{events}"
+    );
     let dump = std::process::Command::new("/usr/bin/mariadb-dump")
         .env("MYSQL_HOME", sandbox.dir().join("n1/client"))
         .arg("galera_schema")
         .output()
         .unwrap();
     let journal = String::from_utf8_lossy(&dump.stdout);
-    assert!(journal.contains("INSERT INTO `run`") && !journal.contains("Tulip"), "{}", String::from_utf8_lossy(&dump.stderr));
+    assert!(
+        journal.contains("INSERT INTO `run`") && !journal.contains("Tulip"),
+        "{}",
+        String::from_utf8_lossy(&dump.stderr)
+    );
     let only_query = apply(&config, "SELECT COUNT(*) AS tags FROM tag", &[]).expect_code(0);
     assert!(only_query.stdout.starts_with("tags\n1\n"), "{}", only_query.stdout);
     Ok(())
@@ -106,7 +132,10 @@ async fn the_advice_for_a_delete_of_two_tables_gives_the_same_rows() -> Result<(
     let sandbox = shared().await;
     load(&sandbox, TABLES).await?;
     let config = with_policies(&sandbox, []);
-    assert_says(&apply(&config, &format!("DELETE p, f {JOIN}"), &[]).expect_code(3), &["Collect the keys of each table's rows"]);
+    assert_says(
+        &apply(&config, &format!("DELETE p, f {JOIN}"), &[]).expect_code(3),
+        &["Collect the keys of each table's rows"],
+    );
     let advised = format!(
         "CREATE TABLE pages (id INT PRIMARY KEY); INSERT INTO pages SELECT p.id {JOIN};
          CREATE TABLE files (id INT PRIMARY KEY); INSERT INTO files SELECT f.id {JOIN} AND f.id IS NOT NULL;

@@ -31,7 +31,8 @@ async fn held_behind_a_fence(sandbox: &Sandbox) -> Result<(NamedTempFile, Runnin
         ANALYZE TABLE t; CREATE TRIGGER slow BEFORE UPDATE ON t FOR EACH ROW DO SLEEP(IF(OLD.id = 2500, 1, 0))";
     let config = load(sandbox, TABLE).await?;
     let run = start(&config, "UPDATE t SET n = n * 100", &["--accept", "writes-rejected,no-rollback"]);
-    let first = async || sandbox.nodes()[0].value("SELECT n FROM shop.t WHERE id = 1").await.unwrap().as_deref() == Some("100");
+    let first =
+        async || sandbox.nodes()[0].value("SELECT n FROM shop.t WHERE id = 1").await.unwrap().as_deref() == Some("100");
     until("the first chunk has committed", first).await;
     let holder = holder(sandbox, "t WHERE id = 3000").await?;
     until_a_row_is_awaited(sandbox).await;
@@ -43,7 +44,10 @@ async fn a_locked_row_takes_the_fence_down() -> Result<(), Error> {
     let (config, run, holder) = held_behind_a_fence(&sandbox).await?;
     let command = |arguments: &[&str]| schema_with(config.path(), arguments);
     let paused = command(&["pause"]).expect_code(0);
-    assert_says(&paused, &["does not wait behind a fence", "A fence has rejected writes to shop.t with error 1205 since 20"]);
+    assert_says(
+        &paused,
+        &["does not wait behind a fence", "A fence has rejected writes to shop.t with error 1205 since 20"],
+    );
     assert_says(&command(&["status"]), &["A fence has rejected writes to shop.t"]);
     let (code, reason) = run.end_with_reason();
     assert!(code == 6 && reason.contains(&format!("session {} of", holder.id())), "{code}: {reason}");
@@ -57,7 +61,10 @@ async fn a_locked_row_takes_the_fence_down() -> Result<(), Error> {
     assert_says(&aborted, &[rest]);
     let id = Regex::new("[0-9]{8}-[0-9]{6}-[0-9a-f]{6}").unwrap().find(&reason).unwrap().as_str();
     assert_says(&command(&["history", id]), &[rest]);
-    assert_eq!((everywhere(&sandbox, SUM).await?, everywhere(&sandbox, TRIGGERS).await?), ("299902".into(), "1".into()));
+    assert_eq!(
+        (everywhere(&sandbox, SUM).await?, everywhere(&sandbox, TRIGGERS).await?),
+        ("299902".into(), "1".into())
+    );
     Ok(())
 }
 
@@ -79,7 +86,10 @@ async fn a_signal_leaves_no_trigger_and_resume_goes_on() -> Result<(), Error> {
     let sandbox = shared().await;
     let config = stopped_by_a_signal(&sandbox).await?;
     schema_with(config.path(), &["resume", "--yes"]).expect_code(0);
-    assert_eq!((everywhere(&sandbox, SUM).await?, everywhere(&sandbox, TRIGGERS).await?), ("300000".into(), "1".into()));
+    assert_eq!(
+        (everywhere(&sandbox, SUM).await?, everywhere(&sandbox, TRIGGERS).await?),
+        ("300000".into(), "1".into())
+    );
     Ok(())
 }
 
@@ -109,7 +119,8 @@ async fn a_dump_under_a_fence_loads_under_another_name() -> Result<(), Error> {
 
     database(&sandbox, "staging").await;
     let file = NamedTempFile::new().unwrap();
-    std::fs::write(file.path(), Regex::new(r"/\*!50017 DEFINER=[^*]*\*/").unwrap().replace_all(&dump, "").as_bytes()).unwrap();
+    std::fs::write(file.path(), Regex::new(r"/\*!50017 DEFINER=[^*]*\*/").unwrap().replace_all(&dump, "").as_bytes())
+        .unwrap();
     let load = client("/usr/bin/mariadb").arg("staging").stdin(Stdio::from(file.reopen().unwrap())).output().unwrap();
     assert!(load.status.success(), "{}", String::from_utf8_lossy(&load.stderr));
     sandbox.nodes()[0].execute_in("staging", "DELETE FROM t").await?;

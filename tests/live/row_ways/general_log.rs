@@ -59,13 +59,16 @@ fn drawn(seed: u64) -> String {
 
 /// The statements of the last session that has begun the migration, with a COMMIT wherever a transaction has ended.
 async fn logged(node: &Node, send: impl AsyncFnOnce()) -> Result<Vec<String>, Trouble> {
-    node.execute("SET wsrep_on = 0; TRUNCATE mysql.general_log; SET GLOBAL log_output = 'TABLE', general_log = 1").await?;
+    node.execute("SET wsrep_on = 0; TRUNCATE mysql.general_log; SET GLOBAL log_output = 'TABLE', general_log = 1")
+        .await?;
     send().await;
     let mut conn = node.connect().await?;
     conn.query_drop("SET GLOBAL general_log = 0, log_output = DEFAULT").await?;
     let session = format!("SELECT MAX(thread_id) FROM mysql.general_log WHERE argument = '{FIRST}'");
     let packets: Vec<String> = conn
-        .query(format!("SELECT argument FROM mysql.general_log WHERE command_type = 'Query' AND thread_id = ({session})"))
+        .query(format!(
+            "SELECT argument FROM mysql.general_log WHERE command_type = 'Query' AND thread_id = ({session})"
+        ))
         .await?;
     conn.disconnect().await?;
 

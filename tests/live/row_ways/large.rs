@@ -47,9 +47,13 @@ async fn a_large_update_asks_and_offers_row_by_row() -> Result<(), Error> {
 async fn row_by_row_can_stand_in_the_file_and_in_the_policy() -> Result<(), Error> {
     let sandbox = shared().await;
     let config = load(&sandbox, TABLE).await?;
-    let planned = apply(&config, &format!("-- schema: accept[row-by-row] no row depends on another\n{SCALE}"), &["--dry-run"]);
+    let planned =
+        apply(&config, &format!("-- schema: accept[row-by-row] no row depends on another\n{SCALE}"), &["--dry-run"]);
     assert_says(&planned.expect_code(0), &["Each row changes once", "changes of the primary key of shop.t fail"]);
-    let lasting = with_policies(&sandbox, [("max_stall", "20ms".into()), ("accept", vec!["insert-id-lost", "row-by-row"].into())]);
+    let lasting = with_policies(
+        &sandbox,
+        [("max_stall", "20ms".into()), ("accept", vec!["insert-id-lost", "row-by-row"].into())],
+    );
     assert_says(&apply(&lasting, SCALE, &["--dry-run"]).expect_code(0), &["Each row changes once"]);
     let exact = apply(&lasting, SCALE, &["--dry-run", "--accept", "writes-rejected"]).expect_code(0);
     assert_says(&exact, &["writes to shop.t fail with error 1205"]);
@@ -94,9 +98,13 @@ async fn no_moved_row_escapes_an_archiving() -> Result<(), Error> {
 
 /// Every third row gets NULL again, and its trigger must not fire a second time.
 async fn no_moved_row_escapes_a_fill_of_nulls() -> Result<(), Error> {
-    const TRIGGER: &str = "CREATE TRIGGER counts BEFORE UPDATE ON t FOR EACH ROW SET NEW.hits = NEW.hits + (NEW.id = OLD.id)";
+    const TRIGGER: &str =
+        "CREATE TRIGGER counts BEFORE UPDATE ON t FOR EACH ROW SET NEW.hits = NEW.hits + (NEW.id = OLD.id)";
     const SQL: &str = "UPDATE t SET note = IF(id % 3 = 0 AND id > 0, NULL, 7) WHERE t.note IS NULL";
     let sandbox = with_moved_rows(TRIGGER, SQL, "SELECT note = 7 FROM shop.t WHERE id = 1").await?;
-    assert_eq!(everywhere(&sandbox, "SELECT CONCAT_WS(' ', COUNT(note), MIN(hits), MAX(hits)) FROM shop.t").await?, "2000 1 1");
+    assert_eq!(
+        everywhere(&sandbox, "SELECT CONCAT_WS(' ', COUNT(note), MIN(hits), MAX(hits)) FROM shop.t").await?,
+        "2000 1 1"
+    );
     Ok(())
 }

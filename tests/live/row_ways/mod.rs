@@ -16,7 +16,10 @@ use crate::resume::Running;
 use crate::support::{Ran, Test, all_caught_up, database, schema_with, until};
 
 pub fn tests() -> Vec<Test> {
-    [data_fixes::tests(), fences::tests(), general_log::tests(), large::tests(), small::tests()].into_iter().flatten().collect()
+    [data_fixes::tests(), fences::tests(), general_log::tests(), large::tests(), small::tests()]
+        .into_iter()
+        .flatten()
+        .collect()
 }
 
 /// Makes the database `shop` with these tables. Returns a configuration under which 1,000 rows count as large.
@@ -43,7 +46,8 @@ async fn holder(sandbox: &Sandbox, rows: &str) -> Result<Conn, Error> {
 }
 
 async fn until_a_row_is_awaited(sandbox: &Sandbox) {
-    let waits = async || sandbox.nodes()[0].status("Innodb_row_lock_current_waits").await.unwrap().as_deref() != Some("0");
+    let waits =
+        async || sandbox.nodes()[0].status("Innodb_row_lock_current_waits").await.unwrap().as_deref() != Some("0");
     until("the run waits for the row", waits).await;
 }
 

@@ -25,13 +25,18 @@ const PEOPLE: &str = "CREATE TABLE person (id INT PRIMARY KEY, n INT); INSERT IN
 
 async fn no_transfer_is_torn() -> Result<(), Error> {
     let sandbox = shared().await;
-    load(&sandbox, "CREATE TABLE member (id INT PRIMARY KEY, credit INT); INSERT INTO member SELECT seq, 100 FROM seq_1_to_12000").await?;
+    load(
+        &sandbox,
+        "CREATE TABLE member (id INT PRIMARY KEY, credit INT); INSERT INTO member SELECT seq, 100 FROM seq_1_to_12000",
+    )
+    .await?;
     let config = with_policies(&sandbox, []);
     let transfer = |round: usize| {
         let low = round * 7919 % 6000 + 1;
         format!("UPDATE member SET credit = credit + IF(id = {low}, -10, 10) WHERE id IN ({low}, {low} + 6000)")
     };
-    let (ran, transfers) = beside(&sandbox, transfer, move || apply(&config, "UPDATE member SET credit = 500", &[])).await?;
+    let (ran, transfers) =
+        beside(&sandbox, transfer, move || apply(&config, "UPDATE member SET credit = 500", &[])).await?;
     let said = ran.expect_code(0).stderr;
     assert!(transfers > 0 && !said.contains("chunks"), "{transfers} transfers: {said}");
     assert_eq!(everywhere(&sandbox, "SELECT SUM(credit) FROM shop.member").await?, "6000000");
@@ -80,18 +85,24 @@ async fn keep_aborting(sandbox: &Sandbox, run: &mut Running) -> bool {
 async fn a_transaction_that_keeps_losing_gets_a_fence() -> Result<(), Error> {
     let sandbox = shared().await;
     let config = load(&sandbox, PEOPLE).await?;
-    let mut run = start(&config, "BEGIN; UPDATE person SET n = n + 1 WHERE id = 1; DO SLEEP(0.5); DELETE FROM team; COMMIT", &[]);
+    let mut run =
+        start(&config, "BEGIN; UPDATE person SET n = n + 1 WHERE id = 1; DO SLEEP(0.5); DELETE FROM team; COMMIT", &[]);
     assert!(keep_aborting(&sandbox, &mut run).await);
     assert_eq!(run.end(), 0);
     assert_eq!(everywhere(&sandbox, "SELECT n % 100 FROM shop.person WHERE id = 1").await?, "2");
-    assert_eq!(everywhere(&sandbox, "SELECT COUNT(*) FROM information_schema.triggers WHERE trigger_schema = 'shop'").await?, "0");
+    assert_eq!(
+        everywhere(&sandbox, "SELECT COUNT(*) FROM information_schema.triggers WHERE trigger_schema = 'shop'").await?,
+        "0"
+    );
     Ok(())
 }
 
 async fn without_triggers_it_asks_for_row_by_row() -> Result<(), Error> {
-    const SQL: &str = "UPDATE person SET n = n + 1 + IF(id = 2, (SELECT COUNT(*) FROM slow a, slow b WHERE a.id + b.id = n - 9), 0)";
+    const SQL: &str =
+        "UPDATE person SET n = n + 1 + IF(id = 2, (SELECT COUNT(*) FROM slow a, slow b WHERE a.id + b.id = n - 9), 0)";
     let sandbox = shared().await;
-    load(&sandbox, &format!("{PEOPLE}; CREATE TABLE slow (id INT PRIMARY KEY) SELECT seq AS id FROM seq_1_to_2000")).await?;
+    load(&sandbox, &format!("{PEOPLE}; CREATE TABLE slow (id INT PRIMARY KEY) SELECT seq AS id FROM seq_1_to_2000"))
+        .await?;
     let config = with_policies(&sandbox, [("forbid", vec!["guards"].into())]);
     let mut run = start(&config, SQL, &[]);
     assert!(!keep_aborting(&sandbox, &mut run).await);

@@ -239,7 +239,8 @@ impl Combination {
             let copied = |column @ (name, _, value): &Column| {
                 if self.key().contains(column) { at(value, &mirrored) } else { (*name).into() }
             };
-            let copy = format!("INSERT INTO t (<columns>) SELECT {} FROM t WHERE {}", list(&written, copied), row_is(&number));
+            let copy =
+                format!("INSERT INTO t (<columns>) SELECT {} FROM t WHERE {}", list(&written, copied), row_is(&number));
             let texts = [
                 ("<copy>", copy),
                 ("#", number.clone()),

@@ -60,7 +60,6 @@ impl Evidence<'_> {
             None
         }
     }
-
 }
 
 /// Those of `rows` that must not differ after `abort`: all but what the run fills, and what that sets off.

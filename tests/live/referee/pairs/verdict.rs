@@ -53,11 +53,7 @@ pub async fn play(servers: &Servers, case: &Case) -> Result<Verdict, Trouble> {
     let printed = PRINTED.iter().filter(|(_, sign)| story.attempts.iter().any(|it| it.ran.stderr.contains(sign)));
     let methods: BTreeSet<_> = planned.chain(printed).map(|(method, _)| *method).collect();
 
-    let hearing = Hearing {
-        servers,
-        ending: Ending { case, story: &story },
-        plans: &plans,
-    };
+    let hearing = Hearing { servers, ending: Ending { case, story: &story }, plans: &plans };
     // The run may be open, and the next case would be refused for that.
     let mut verdict =
         hearing.verdict().await.unwrap_or_else(|trouble| Verdict::spoilt(Outcome::Broken, trouble.to_string()));
