@@ -19,6 +19,7 @@ pub mod servers;
 pub mod shapes;
 mod shrink;
 pub mod snapshot;
+mod suites;
 mod surroundings;
 mod trial;
 mod twin;
@@ -42,6 +43,8 @@ const MUST_RUN_AS_COPY: usize = 90;
 const MUST_RUN_RESPELLED: usize = 70;
 /// The same for drawn row changes.
 const MUST_RUN_ROW_CHANGES: usize = 95;
+/// The same for MariaDB's test scripts, of which many use engines that Galera does not replicate.
+const MUST_RUN_SUITES: usize = 50;
 /// The same for pairs, of which many are drawn to be refused, or to meet a limit of `migrate`.
 const MUST_RUN_PAIRS: usize = 40;
 /// The same where all go through `apply`.
@@ -185,6 +188,7 @@ async fn long_trial(count: u64) -> Result<(), String> {
         (_, Some(_)) => (Some(respelled::case), MUST_RUN_RESPELLED),
         _ if number("ROW_CHANGES").is_some() => (Some(row_changes::case), MUST_RUN_ROW_CHANGES),
         _ if number("PAIRS").is_some() => pairs_through_the_asked_door()?,
+        _ if std::env::var_os("SCHEMA_REFEREE_SUITES").is_some() => (Some(suites::case), MUST_RUN_SUITES),
         _ => (None, MUST_RUN),
     };
     let trial = trial::Trial {
