@@ -110,7 +110,8 @@ pub(super) fn foresee(
         let written = statement.source.written.as_ref().unwrap_or(&statement.source.sql);
         // A stall has findings of its own.
         let questions = statement.questions.iter().filter(|question| question.risk != Risk::WriteStall);
-        planned.entry(written).or_default().extend(questions.map(|question| (question.risk, question.cause.clone())));
+        let texts = questions.map(|it| (it.risk, format!("{} {}", it.cause, it.safer).trim_end().to_owned()));
+        planned.entry(written).or_default().extend(texts);
     }
     let mut helps = HashMap::<usize, Vec<&str>>::default();
     for finding in others {

@@ -108,8 +108,9 @@ async fn only_the_listed_shapes_run_without_a_fence() -> Outcome {
         (FILL, ""),
         (&fill_and_drop, ""),
         ("DELETE FROM t WHERE v > 0", ""),
-        ("UPDATE t SET v = 7 WHERE v = 100", ""),
-        ("UPDATE t SET code = UPPER(code)", ""),
+        ("UPDATE t SET v = 7 WHERE v IS NULL", ""),
+        ("UPDATE t SET v = 7 WHERE v = 100", "t"),
+        ("UPDATE t SET code = UPPER(code)", "t"),
         ("CREATE TABLE n (id INT PRIMARY KEY, v INT); INSERT INTO n SELECT id, v FROM t", ""),
         ("INSERT INTO old SELECT * FROM t WHERE v > 0; DELETE FROM t WHERE v > 0", ""),
         ("INSERT INTO old SELECT s.* FROM t AS s WHERE s.V > 0; DELETE FROM `t` WHERE (`v` > 0)", ""),
@@ -150,7 +151,7 @@ async fn a_long_fence_asks_only_beside_writers_and_tears_no_transfer() -> Outcom
     let transfer = |id| format!("UPDATE t SET v = v + IF(id = {id}, 5, -5) WHERE id IN ({id}, {})", ROWS + 1 - id);
     let writer = Writer::start(&sandbox, "er_bank", transfer).await;
     let asked = run(&sandbox, "er_bank", &["apply", "--yes"], SCALE).expect_code(3);
-    assert_says(&asked, &["--accept writes-rejected", "To stay online"]);
+    assert_says(&asked, &["--accept writes-rejected", "--accept row-by-row"]);
     assert_eq!(value(&sandbox, TOTAL).await?, "60000000");
     run(&sandbox, "er_bank", &["apply", "--yes", "--accept", "writes-rejected"], SCALE).expect_code(0);
     let writes = writer.stop().await;

@@ -207,10 +207,15 @@ impl MigrationSession {
         pass: CurrentPass<'_>,
         statement: &PlannedStatement,
     ) -> Result<(), ClusterError> {
+        self.run_steps_to(pass, statement.index).await?;
+        self.use_database(statement.source.database.as_ref()).await
+    }
+
+    /// Runs the session steps up to those of the statement with this number.
+    pub(crate) async fn run_steps_to(&mut self, pass: CurrentPass<'_>, index: usize) -> Result<(), ClusterError> {
         let before = pass.number.checked_sub(1).and_then(|number| pass.plan.passes.get(number));
         let passed = before.and_then(|before| before.statements.last()).copied().unwrap_or(0);
-        self.advance(pass.plan, statement.index, passed).await?;
-        self.use_database(statement.source.database.as_ref()).await
+        self.advance(pass.plan, index, passed).await
     }
 }
 

@@ -37,7 +37,7 @@ use crate::plan::watch::wanted::Purpose;
 use crate::plan::{
     AlterStep, Analysis, DataCheck, DataConcerned, Deletion, Idempotence, Job, Keeps, LateCheck, Link, MethodFacts,
     Parent, PartOf, RowChangeFacts, RowWork, Rows, RowsMet, ScratchResult, SessionStep, StatementEffect, StatementRole,
-    StatementSource, Values, WantedWatch, alternatives, data_checks, limits, needs, role, side_effect,
+    StatementSource, Values, WantedWatch, alternatives, data_checks, limits, needs, role,
     time_limit_override_offset,
 };
 use crate::sql::{Dialect, Position};
@@ -240,8 +240,6 @@ impl<'c> StatementAnalyzer<'c> {
         let role = self.follow_transaction(written, users, role);
         let judged = self.apply(written, &role);
         let mut analysis = self.analyze(written, role, judged);
-        // A query whose result is unused still runs, because its failure would end the migration.
-        let is_asked = || matches!(tree.kind, Kind::Query | Kind::Do) && side_effect(text, dialect).is_none();
         match analysis.role {
             StatementRole::Rows => self.follow_rows(&mut analysis, routine),
             StatementRole::Change => {
@@ -258,7 +256,7 @@ impl<'c> StatementAnalyzer<'c> {
             }
             StatementRole::Session => steps.push(self.track_session_step(&tree, text, dialect, database)),
             StatementRole::LeftOut(_) if tree.kind == Kind::Set => self.session.autocommit.follow(&tree, text, []),
-            StatementRole::LeftOut(_) if is_asked() => {
+            StatementRole::LeftOut(_) if super::role::is_sent_query(tree.kind, text, dialect) => {
                 steps.push(self.track_session_step(&tree, text, dialect, database))
             }
             _ => {}

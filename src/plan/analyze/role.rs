@@ -92,11 +92,20 @@ pub fn role(statement: &Statement, text: &str, dialect: Dialect) -> StatementRol
                 None if sets_variables(text, dialect) => {
                     refused(refuse_side_effect(text, dialect)).unwrap_or(StatementRole::Session)
                 }
-                None => StatementRole::LeftOut("It only reads, and its result is not shown."),
+                None if is_sent_query(statement.kind, text, dialect) => {
+                    StatementRole::LeftOut("It changes no row. It runs in the migration's session.")
+                }
+                None => StatementRole::LeftOut("It concerns one node only, and is not sent."),
             }
         }
         _ => unsupported_role(statement.kind),
     }
+}
+
+/// Whether a run sends this query. A named lock is left out: it would hold on one node only, and hold up that node's drain.
+pub(super) fn is_sent_query(kind: Kind, text: &str, dialect: Dialect) -> bool {
+    const LOCKS: &[&str] = &["GET_LOCK", "RELEASE_LOCK", "RELEASE_ALL_LOCKS"];
+    matches!(kind, Kind::Query | Kind::Do) && !sql::tokens(text, dialect).iter().any(|it| it.is_any(text, LOCKS))
 }
 
 fn transaction_role(text: &str) -> StatementRole {

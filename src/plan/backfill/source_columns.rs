@@ -124,7 +124,7 @@ impl RowHistory {
 
     /// Notes that the last row change has run by itself, so that no DELETE can share its chunks.
     pub(in crate::plan) fn forbid_archiving(&mut self) {
-        self.changes.last_mut().into_iter().for_each(|change| change.selection = None);
+        self.changes.last_mut().into_iter().for_each(|change| (change.selection, change.condition) = (None, None));
     }
 
     /// Rules out a replay of a row change, because the statement or what it has done is not known exactly.

@@ -383,7 +383,7 @@ mod tests {
         let retype = "ALTER TABLE p MODIFY price DECIMAL(12,1)";
         for (sql, why_not) in [
             (WIDEN.to_owned(), None),
-            (format!("{retype}; ALTER TABLE c ADD n INT; UPDATE p SET name = 'a' WHERE id = 1"), None),
+            (format!("{retype}; ALTER TABLE c ADD n INT; UPDATE p SET name = 'a' WHERE name IS NULL"), None),
             (format!("{retype}; ALTER TABLE p COMMENT 'again'"), Some("Statement 2 changes the table again")),
             (
                 "ALTER TABLE u MODIFY price DECIMAL(9,2), ADD FOREIGN KEY (code) REFERENCES p (id) ON DELETE CASCADE"

@@ -39,8 +39,6 @@ pub struct Difference {
     pub column: Option<String>,
     /// By how much a number, or the number of rows, lies above that of every twin. Negative where it lies below.
     pub excess: Option<i64>,
-    /// The whole row; empty if it is missing.
-    pub values: String,
     ours: String,
     right: String,
 }
@@ -246,10 +244,8 @@ impl Object {
             if offered.contains(&rows) {
                 continue;
             }
-            let difference = |column, excess, ours, right| {
-                let values = rows.first().copied().unwrap_or_default().to_owned();
-                Difference { table: table.into(), key: key.clone(), column, excess, values, ours, right }
-            };
+            let difference =
+                |column, excess, ours, right| Difference { table: table.into(), key: key.clone(), column, excess, ours, right };
             let counts = || offered.iter().map(|rows| rows.len());
             if !(counts().min().unwrap()..=counts().max().unwrap()).contains(&rows.len()) {
                 let beyond = excess(rows.len().try_into().ok(), counts().map(|count| count.try_into().ok()));

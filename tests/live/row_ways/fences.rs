@@ -54,16 +54,17 @@ async fn a_locked_row_takes_the_fence_down() -> Result<(), Error> {
     holder.disconnect().await.unwrap();
     sandbox.nodes()[1].execute_in("shop", "UPDATE t SET n = n + 1 WHERE id = 1").await?;
 
+    let last: u32 = everywhere(&sandbox, "SELECT MAX(id) FROM shop.t WHERE n > 1").await?.parse().unwrap();
     let status = command(&["status"]);
-    assert_says(&status, &["has changed its rows of shop.t where (`id` <= 2999)", "watch shop.t"]);
+    assert_says(&status, &[&format!("has changed its rows of shop.t where (`id` <= {last})"), "watch shop.t"]);
     let aborted = command(&["abort", "--yes"]).expect_code(0);
-    let rest = "The rest of its rows meet: (`id` <= 3000) AND (`id` > 2999)";
+    let rest = &*format!("The rest of its rows meet: (`id` <= 3000) AND (`id` > {last})");
     assert_says(&aborted, &[rest]);
     let id = Regex::new("[0-9]{8}-[0-9]{6}-[0-9a-f]{6}").unwrap().find(&reason).unwrap().as_str();
     assert_says(&command(&["history", id]), &[rest]);
     assert_eq!(
         (everywhere(&sandbox, SUM).await?, everywhere(&sandbox, TRIGGERS).await?),
-        ("299902".into(), "1".into())
+        ((99 * last + 3001).to_string(), "1".into())
     );
     Ok(())
 }
@@ -108,7 +109,7 @@ async fn a_dump_under_a_fence_loads_under_another_name() -> Result<(), Error> {
     let (_config, run, holder) = held_behind_a_fence(&sandbox).await?;
     let client = |program: &str| {
         let mut command = Command::new(program);
-        command.arg(format!("--defaults-file={}", sandbox.app_cnf().display()));
+        command.env("MYSQL_HOME", sandbox.nodes()[0].client_home());
         command
     };
     let dump = client("/usr/bin/mariadb-dump").args(["--single-transaction", "shop"]).output().unwrap();

@@ -17,7 +17,7 @@ const SEEDS: u64 = 6;
 /// All that a run may add. None of it changes a user's row, an isolation level, or what a statement computes.
 const OURS: &str = r"(?x)
       galera_schema | ^IF\ ROW_COUNT\(\) | ^END\ IF$                      # the progress mark
-    | ^SELECT\  | ^DO\ 0$                                                 # reads
+    | ^SELECT\  | ^DO\ 0$ | ^EXECUTE\ IMMEDIATE\ _utf8mb4\ x'4558504c41494e   # reads, and EXPLAIN
     | ^USE\  | ^SET\ NAMES\ utf8mb4$ | ^SET\ SESSION\ (wsrep_sync_wait|character_set_client)\ =   # the session's start
     | ^SET\ SESSION\ autocommit\ =\ 1";
 const TABLES: &str = "CREATE TABLE t (id INT PRIMARY KEY, n INT, note TEXT);
@@ -32,6 +32,8 @@ const SETTINGS: &[&str] = &[
     "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED",
     "SET sql_mode = 'ANSI_QUOTES'",
 ];
+/// In lower case, so that they are not taken for the run's own.
+const QUERIES: &[&str] = &["select n from kind where id = 3 for update", "do sleep(0.01)", "select count(*) from log"];
 const CHANGES: &[&str] = &[
     "UPDATE t SET n = 5",
     "UPDATE t SET n = n + @step WHERE id % 2",
@@ -52,12 +54,15 @@ fn drawn(seed: u64) -> String {
     let steps = (0..6).map(|_| match dice.one_of(&["setting", "change", "change", "transaction"]) {
         "setting" => format!("{};\n", dice.one_of(SETTINGS)),
         "change" => format!("{};\n", dice.one_of(CHANGES)),
-        _ => format!("BEGIN;\n{};\n{};\nCOMMIT;\n", dice.one_of(CHANGES), dice.one_of(CHANGES)),
+        _ => {
+            let statements = [QUERIES, CHANGES, QUERIES, CHANGES, QUERIES].map(|all| dice.one_of(all));
+            format!("BEGIN;\n{};\nCOMMIT;\n", statements.join(";\n"))
+        }
     });
     format!("{FIRST};\n{}", String::from_iter(steps))
 }
 
-/// The statements of the last session that has begun the migration, with a COMMIT wherever a transaction has ended.
+/// The statements of the last session that has begun the migration, with BEGIN and COMMIT around each transaction.
 async fn logged(node: &Node, send: impl AsyncFnOnce()) -> Result<Vec<String>, Trouble> {
     node.execute("SET wsrep_on = 0; TRUNCATE mysql.general_log; SET GLOBAL log_output = 'TABLE', general_log = 1")
         .await?;
@@ -78,13 +83,13 @@ async fn logged(node: &Node, send: impl AsyncFnOnce()) -> Result<Vec<String>, Tr
         for statement in split(packet, &Dialect::new(ServerVersion::new(10, 11, 0))).statements() {
             let sql = statement.text.trim();
             if begins.is_match(sql) {
-                is_open = true;
+                sent.extend((!std::mem::replace(&mut is_open, true)).then(|| "BEGIN".to_owned()));
             } else if sql.starts_with("COMMIT") {
                 is_open = false;
                 sent.push("COMMIT".to_owned());
             } else if !ours.is_match(sql) {
-                sent.push(sql.to_owned());
-                sent.extend((!is_open && !sql.starts_with("SET ")).then(|| "COMMIT".to_owned()));
+                let commits_alone = !is_open && !sql.starts_with("SET ");
+                sent.extend(if commits_alone { vec!["BEGIN", sql, "COMMIT"] } else { vec![sql] }.into_iter().map(String::from));
             }
         }
     }

@@ -31,7 +31,7 @@ async fn a_large_update_asks_and_offers_row_by_row() -> Result<(), Error> {
     let config = load(&sandbox, TABLE).await?;
     let work = move || {
         let refused = apply(&config, SCALE, &[]).expect_code(3);
-        assert_says(&refused, &["--accept writes-rejected@", "-- schema: accept[row-by-row] REASON"]);
+        assert_says(&refused, &["--accept writes-rejected@", "--accept row-by-row@"]);
         let said = format!("{}{}", refused.stdout, refused.stderr);
         let answer = Regex::new("row-by-row@[0-9a-f]+").unwrap().find(&said).expect(&said).as_str();
         apply(&config, "UPDATE t SET n = 2", &["--accept", answer]).expect_code(3);

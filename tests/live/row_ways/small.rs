@@ -16,6 +16,7 @@ pub fn tests() -> Vec<Test> {
         test!(Full, a_transaction_that_keeps_losing_gets_a_fence),
         test!(Full, without_triggers_it_asks_for_row_by_row),
         test!(Full, a_lost_sequence_value_stops_the_run),
+        test!(Full, a_query_that_fails_before_the_commit_undoes_its_transaction),
     ]
 }
 
@@ -109,6 +110,15 @@ async fn without_triggers_it_asks_for_row_by_row() -> Result<(), Error> {
     let (code, reason) = run.end_with_reason();
     assert!(code == 5 && reason.contains("--accept row-by-row@"), "{code}: {reason}");
     assert_eq!(everywhere(&sandbox, "SELECT n FROM shop.person WHERE id = 2").await?, "2");
+    Ok(())
+}
+
+async fn a_query_that_fails_before_the_commit_undoes_its_transaction() -> Result<(), Error> {
+    const SQL: &str = "BEGIN; UPDATE person SET n = 0; SELECT (SELECT id FROM person WHERE n = 0) AS the_only_one; COMMIT";
+    let sandbox = shared().await;
+    let config = load(&sandbox, PEOPLE).await?;
+    assert_says(&apply(&config, SQL, &[]).expect_code(5), &["Subquery returns more than 1 row"]);
+    assert_eq!(everywhere(&sandbox, "SELECT SUM(n) FROM shop.person").await?, "3");
     Ok(())
 }
 

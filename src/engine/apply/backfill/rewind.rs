@@ -20,9 +20,9 @@ pub(super) struct Beginning {
     values: Option<SavedValues>,
 }
 
-/// The SETs and queries that stand between the statements of a unit.
+/// The SETs and queries that run inside the transaction of a unit.
 fn inner_steps<'p>(plan: &'p Plan, unit: Unit<'_>) -> impl Iterator<Item = &'p SessionStep> {
-    let inner = (unit.first.index + 1..=unit.last.index).filter_map(|index| plan.statement(index));
+    let inner = unit.inside(plan).filter_map(|index| plan.statement(index));
     inner.flat_map(|statement| &statement.source.steps)
 }
 
@@ -30,14 +30,19 @@ pub(super) fn uses_variables(plan: &Plan, unit: Unit<'_>) -> bool {
     unit.work().any(|rows| rows.needs_session) || inner_steps(plan, unit).next().is_some()
 }
 
+async fn run_steps_outside(cx: &Context<'_>, open: &mut MigrationSession, unit: Unit<'_>) -> Result<(), ClusterError> {
+    open.run_steps_to(cx.pass, unit.inside(cx.plan).start() - 1).await?;
+    open.use_database(unit.first.source.database.as_ref()).await
+}
+
 impl Beginning {
-    /// Brings the session to the unit's first statement, and notes it.
+    /// Brings the session to the beginning of the unit's transaction, and notes it.
     pub(super) async fn reach(
         cx: &Context<'_>,
         open: &mut MigrationSession,
         unit: Unit<'_>,
     ) -> Result<Self, ClusterError> {
-        open.run_steps_before(cx.pass, unit.first).await?;
+        run_steps_outside(cx, open, unit).await?;
         open.show_results(&cx.run.reporter);
         let values = if uses_variables(cx.plan, unit) { Some(open.values().await?) } else { None };
         Ok(Self { done: open.done, row_count: open.row_count, values })
@@ -57,7 +62,7 @@ impl Beginning {
         open.results.clear();
         if inner_steps(cx.plan, unit).any(changes_setting) || open.session.roll_back().await.is_err() {
             std::mem::replace(open, MigrationSession::take(cx).await?).session.close().await;
-            open.run_steps_before(cx.pass, unit.first).await?;
+            run_steps_outside(cx, open, unit).await?;
             // The first session has shown those.
             open.results.clear();
             return Ok(());

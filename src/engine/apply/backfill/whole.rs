@@ -68,7 +68,8 @@ async fn send_transaction(
         count.add(&outcome);
     }
     if unit.last.rows().is_some_and(|rows| rows.transaction.is_some()) {
-        // The migration's own COMMIT comes between this statement and the next.
+        open.run_steps_to(cx.pass, *unit.inside(cx.plan).end()).await?;
+        // That is what the migration's own COMMIT leaves.
         open.row_count = 0;
     }
     let fingerprints = match &recorder {

@@ -54,7 +54,7 @@ impl Combination {
             // For a moment the row is there twice, which a unique key forbids.
             Manner::MovesByCopy => {
                 let has_unique_key = self.all(|it| it.constraints).iter().any(|sql| sql.contains("UNIQUE"));
-                self.habit == Habit::Text && !has_unique_key && !self.shape.sql.contains("UNIQUE")
+                !has_unique_key && !self.shape.sql.contains("UNIQUE")
             }
             // Beside these shapes a write counts row by row, so a swap may be torn.
             Manner::SwapsValues if self.shape.is_row_by_row => false,

@@ -8,7 +8,7 @@ use std::sync::Mutex;
 
 use galera_schema::sandbox::workload::Habit;
 
-use super::clients::CLIENTS;
+use super::clients::{CLIENTS, Manner};
 use super::combination::Combination;
 use super::migrations::SHAPES;
 use super::settings::{DOORS, POLICIES, SESSIONS};
@@ -47,7 +47,8 @@ fn at_point([shape, one, other, session, client, habit, policy, door]: Point) ->
         traits: [&TRAITS[one], &TRAITS[other]],
         session: &SESSIONS[session],
         client: &CLIENTS[client],
-        habit: Habit::ALL[habit],
+        // A transaction of several statements has no prepared form.
+        habit: if CLIENTS[client].manner == Manner::MovesByCopy { Habit::Text } else { Habit::ALL[habit] },
         policy: &POLICIES[policy],
         door: DOORS[door],
     }
