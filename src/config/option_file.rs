@@ -11,8 +11,8 @@ use secrecy::SecretString;
 use super::{Address, ConfigError, Environment, TlsMode};
 use crate::sql::{is_invisible, is_typographic_quote};
 
-/// The groups that are read, like MariaDB's clients read them, and one of our own.
-const GROUPS: [&str; 4] = ["client", "client-server", "client-mariadb", "schema"];
+/// The groups that the `mariadb` client reads, and one of our own.
+const GROUPS: [&str; 6] = ["client", "client-server", "client-mariadb", "mysql", "mariadb-client", "schema"];
 /// How deep includes may nest, as in MariaDB.
 const MAX_DEPTH: usize = 10;
 
@@ -42,22 +42,11 @@ pub(crate) fn login_in(path: &Path) -> Result<(Option<String>, Option<SecretStri
 /// Reads an option file with everything that it includes.
 pub(super) fn read(path: &Path, environment: &Environment) -> Result<ClientOptions, ConfigError> {
     let mut values = HashMap::new();
-    read_into(&mut values, path, &GROUPS, 0)?;
-    if !values.contains_key("user") && !values.contains_key("password") {
-        // The groups of the interactive client often hold the only login. Their other options are for that client.
-        let mut of_client = HashMap::new();
-        read_into(&mut of_client, path, &["mysql", "mariadb-client"], 0)?;
-        values.extend(of_client.into_iter().filter(|(name, _)| name == "user" || name == "password"));
-    }
+    read_into(&mut values, path, 0)?;
     interpret(values, path, environment)
 }
 
-fn read_into(
-    values: &mut HashMap<String, Option<String>>,
-    path: &Path,
-    groups: &[&str],
-    depth: usize,
-) -> Result<(), ConfigError> {
+fn read_into(values: &mut HashMap<String, Option<String>>, path: &Path, depth: usize) -> Result<(), ConfigError> {
     if depth > MAX_DEPTH {
         return Err(ConfigError::in_file(path, "includes nest too deeply; does a file include itself?"));
     }
@@ -81,7 +70,7 @@ fn read_into(
             let target = resolve_include(path, argument.trim());
             match word {
                 "!include" if !target.exists() => {}
-                "!include" => read_into(values, &target, groups, depth + 1)?,
+                "!include" => read_into(values, &target, depth + 1)?,
                 "?includedir" if fs::read_dir(&target).is_err() => {}
                 "!includedir" | "?includedir" => {
                     let entries = fs::read_dir(&target)
@@ -92,14 +81,14 @@ fn read_into(
                     // `?includedir` skips the files that this user may not read.
                     files.retain(|file| word == "!includedir" || fs::File::open(file).is_ok());
                     for file in files {
-                        read_into(values, &file, groups, depth + 1)?;
+                        read_into(values, &file, depth + 1)?;
                     }
                 }
                 _ => return Err(at(format!("`{word}` is neither !include nor !includedir"))),
             }
         } else if let Some(group) = bare.strip_prefix('[') {
             let (name, _) = group.split_once(']').ok_or_else(|| at("the closing ] is missing".to_owned()))?;
-            wanted = groups.iter().any(|group| group.eq_ignore_ascii_case(name.trim_matches(is_blank)));
+            wanted = GROUPS.iter().any(|group| group.eq_ignore_ascii_case(name.trim_matches(is_blank)));
         } else if wanted && !bare.is_empty() && !bare.starts_with(['#', ';']) {
             let bare = without_comment(bare);
             if let Some((name, why)) =
@@ -292,6 +281,9 @@ mod tests {
         let read = options("user=none\n[mysql]\nuser=no\n[client]\nhost=::1\nport=3307\n[schema]\nuser=s\n").unwrap();
         assert_eq!(read.user.as_deref(), Some("s"));
         assert_eq!(read.address.unwrap().to_string(), "[::1]:3307");
+        let read =
+            options("[client]\nuser=all\n[mariadb-client]\nuser=dba\npassword=pw\n[mariadb-dump]\nuser=no\n").unwrap();
+        assert_eq!((read.user.as_deref(), read.password.unwrap().expose_secret()), (Some("dba"), "pw"));
         let read = options("[client]\nhost=localhost\nsocket=/run/x.sock\n").unwrap();
         assert_eq!(read.address.unwrap().to_string(), "unix:/run/x.sock");
     }

@@ -37,8 +37,7 @@ use crate::plan::watch::wanted::Purpose;
 use crate::plan::{
     AlterStep, Analysis, DataCheck, DataConcerned, Deletion, Idempotence, Job, Keeps, LateCheck, Link, MethodFacts,
     Parent, PartOf, RowChangeFacts, RowWork, Rows, RowsMet, ScratchResult, SessionStep, StatementEffect, StatementRole,
-    StatementSource, Values, WantedWatch, alternatives, data_checks, limits, needs, role,
-    time_limit_override_offset,
+    StatementSource, Values, WantedWatch, alternatives, data_checks, limits, needs, role, time_limit_override_offset,
 };
 use crate::sql::{Dialect, Position};
 use crate::usage::Program;

@@ -244,8 +244,14 @@ impl Object {
             if offered.contains(&rows) {
                 continue;
             }
-            let difference =
-                |column, excess, ours, right| Difference { table: table.into(), key: key.clone(), column, excess, ours, right };
+            let difference = |column, excess, ours, right| Difference {
+                table: table.into(),
+                key: key.clone(),
+                column,
+                excess,
+                ours,
+                right,
+            };
             let counts = || offered.iter().map(|rows| rows.len());
             if !(counts().min().unwrap()..=counts().max().unwrap()).contains(&rows.len()) {
                 let beyond = excess(rows.len().try_into().ok(), counts().map(|count| count.try_into().ok()));

@@ -89,7 +89,9 @@ async fn logged(node: &Node, send: impl AsyncFnOnce()) -> Result<Vec<String>, Tr
                 sent.push("COMMIT".to_owned());
             } else if !ours.is_match(sql) {
                 let commits_alone = !is_open && !sql.starts_with("SET ");
-                sent.extend(if commits_alone { vec!["BEGIN", sql, "COMMIT"] } else { vec![sql] }.into_iter().map(String::from));
+                sent.extend(
+                    if commits_alone { vec!["BEGIN", sql, "COMMIT"] } else { vec![sql] }.into_iter().map(String::from),
+                );
             }
         }
     }

@@ -114,7 +114,8 @@ async fn without_triggers_it_asks_for_row_by_row() -> Result<(), Error> {
 }
 
 async fn a_query_that_fails_before_the_commit_undoes_its_transaction() -> Result<(), Error> {
-    const SQL: &str = "BEGIN; UPDATE person SET n = 0; SELECT (SELECT id FROM person WHERE n = 0) AS the_only_one; COMMIT";
+    const SQL: &str =
+        "BEGIN; UPDATE person SET n = 0; SELECT (SELECT id FROM person WHERE n = 0) AS the_only_one; COMMIT";
     let sandbox = shared().await;
     let config = load(&sandbox, PEOPLE).await?;
     assert_says(&apply(&config, SQL, &[]).expect_code(5), &["Subquery returns more than 1 row"]);

@@ -30,7 +30,9 @@ impl<'a> Unit<'a> {
         };
         // `SET autocommit`, which may commit, has no step.
         let is_inside = |it: &&PlannedStatement| {
-            matches!(it.effect.kind, Kind::Query | Kind::Do | Kind::Set) && !it.touches_cluster() && !it.source.steps.is_empty()
+            matches!(it.effect.kind, Kind::Query | Kind::Do | Kind::Set)
+                && !it.touches_cluster()
+                && !it.source.steps.is_empty()
         };
         let after = (self.last.index + 1..).map_while(|index| plan.statement(index).filter(is_inside));
         begun..=self.last.index + after.count()
