@@ -6,7 +6,7 @@ use crate::ddl::ast::{
     ReferentialAction,
 };
 use crate::ddl::classify::{TypeChange, compare};
-use crate::ddl::model::{Applied, Column, ColumnId, ColumnType, ForeignKey, Key, Lookup, Table, same_name};
+use crate::ddl::model::{Applied, Column, ColumnId, ColumnType, ForeignKey, Key, KeyPart, Lookup, Table, same_name};
 use crate::ddl::{Algorithm, Refusal, judge};
 use crate::quirk::Quirk;
 
@@ -291,7 +291,7 @@ fn check_against_parent(
         }
     }
     let ids: Vec<ColumnId> = parents.iter().map(|column| column.id).collect();
-    if !parent.keys.iter().any(|key| begins_with(key, &ids)) {
+    if !parent.keys.iter().any(|key| begins_with(&with_clustered_columns(key, parent), &ids)) {
         let list: Vec<String> = parents.iter().map(|column| format!("`{}`", column.name)).collect();
         let list = list.join(", ");
         refuse(format!("No key of {shown} begins with {list}. First: ALTER TABLE {shown} ADD KEY ({list})"));
@@ -304,6 +304,13 @@ fn begins_with(key: &Key, columns: &[ColumnId]) -> bool {
         && !key.long_hash
         && key.parts.len() >= columns.len()
         && key.parts.iter().zip(columns).all(|(part, column)| part.column == *column && part.prefix.is_none())
+}
+
+/// A key as InnoDB stores it: the columns of the clustered key follow its own.
+fn with_clustered_columns(key: &Key, table: &Table) -> Key {
+    let is_missing = |part: &&KeyPart| !key.parts.iter().any(|own| own.column == part.column && own.prefix.is_none());
+    let appended = table.clustered_key().into_iter().flat_map(|clustered| &clustered.parts).filter(is_missing);
+    Key { parts: key.parts.iter().chain(appended).cloned().collect(), ..key.clone() }
 }
 
 /// What an action would write into columns that do not take it.
