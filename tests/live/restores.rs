@@ -20,6 +20,7 @@ pub fn tests() -> Vec<Test> {
         test!(Full, a_stopped_run_is_not_continued_on_restored_rows),
         test!(Full, a_copy_from_the_middle_of_a_run_asks),
         test!(Full, a_column_that_a_later_file_has_filled_is_not_reverted),
+        test!(Full, a_fill_under_ansi_quotes_keeps_its_column),
         test!(Long, drawn_histories),
     ]
 }
@@ -196,6 +197,19 @@ async fn by_hand(sandbox: &Sandbox, sql: &str) -> Result<(), Error> {
     all_caught_up(sandbox).await;
     sandbox.nodes()[1].execute_in("shop", sql).await?;
     all_caught_up(sandbox).await;
+    Ok(())
+}
+
+async fn a_fill_under_ansi_quotes_keeps_its_column() -> Result<(), Error> {
+    let sandbox = shared().await;
+    prices(&sandbox).await?;
+    deployed(
+        &sandbox,
+        &["ALTER TABLE price ADD tax INT", "SET sql_mode = 'ANSI_QUOTES'; UPDATE price SET \"tax\" = 1"],
+    );
+    let adds_tax = value(&sandbox, "select id from galera_schema.run order by started desc limit 1, 1").await?;
+    let refused = schema(&sandbox, &["revert", "--yes", "--accept=data-loss", &adds_tax]).expect_code(3);
+    assert_says(&refused, &["would still count as applied"]);
     Ok(())
 }
 

@@ -15,7 +15,7 @@ use crate::plan::facts::TableName;
 use crate::plan::files::planned::PlannedFile;
 use crate::plan::{Plan, PlannedStatement, Revert, RevertibleSwap, SwapBack, definitions_left_by};
 use crate::run::{RunKind, RunState, StatementState};
-use crate::sql::{Dialect, tokens};
+use crate::sql::{Dialect, TokenKind, dialect_after, tokens};
 use crate::verify::Scope;
 
 /// The statements and file records that revert a run.
@@ -111,8 +111,13 @@ impl Past {
 /// Whether a row change may write this column of a table, or for `None` any of its rows.
 fn may_write(statement: &PlannedStatement, dialect: Dialect, table: &TableName, column: Option<&str>) -> bool {
     let sql = &statement.source.sql;
+    // Under ANSI_QUOTES the journal has masked a quoted name as it does a string.
+    let may_mask_names = dialect_after(&statement.source.session, dialect).ansi_quotes;
     let names = |column: &str| {
-        tokens(sql, dialect).iter().any(|token| token.is_name() && same_name(&token.unquoted(sql, dialect), column))
+        tokens(sql, dialect).iter().any(|token| match token.kind {
+            TokenKind::String => may_mask_names,
+            _ => token.is_name() && same_name(&token.unquoted(sql, dialect), column),
+        })
     };
     let writes = |column: &str| match change(sql, dialect) {
         Some(change) if change.verb == Verb::Delete => false,
