@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashSet};
 use globset::{Glob, GlobSet};
 
 use super::names::{self, has_down_word, paths_it_would_undo};
-use super::order::{Rank, depth, histories, in_folder, is_versioned, names_its_version};
+use super::order::{Rank, depth, histories, in_folder, is_versioned, names_its_version, numbers_its_steps};
 use super::other_languages::program;
 use super::system::{mentions_other_system, other_system_in_path};
 
@@ -172,7 +172,10 @@ fn main_versioned_series<'a>(names: &[&'a str]) -> Result<Vec<&'a str>, String> 
     let paths: Vec<&str> = paths.iter().map(String::as_str).collect();
     let mut found: Vec<Vec<usize>> =
         histories(&paths).into_iter().map(|steps| steps.iter().map(|step| step.file).collect()).collect();
-    found.retain(|files| is_versioned(paths[files[0]]) || names_its_version(paths[files[0]]));
+    found.retain(|files| {
+        let own = Vec::from_iter(files.iter().map(|file| paths[*file]));
+        is_versioned(own[0]) || names_its_version(own[0]) || numbers_its_steps(&own)
+    });
     let preferred: [&dyn Fn(usize) -> bool; 3] =
         [&|file| is_versioned(paths[file]), &|file| !Rank::of(unpacked(names[file])).is_baseline, &|file| {
             names[file].matches('/').count() == depth(paths[file])
@@ -250,6 +253,9 @@ mod tests {
             ("1_a_up.sql 1_a_down.sql 2_thumbs_down.sql", "1_a_up.sql 2_thumbs_down.sql |"),
             ("1.1.sql 1.0.sql 1.0-rc2.sql 1.0-rc1.sql", "1.0-rc1.sql 1.0-rc2.sql 1.0.sql 1.1.sql |"),
             ("up-1.10.sql up-1.9.sql", "up-1.9.sql up-1.10.sql |"),
+            ("Script0010_b.sql Script0002-a.sql", "Script0002-a.sql Script0010_b.sql |"),
+            ("patch10.sql patch9.sql", "patch9.sql patch10.sql |"),
+            ("mysql57.sql mysql80.sql", "mysql57.sql? mysql80.sql? |"),
         ] {
             assert_eq!(ordered(names).as_deref(), Ok(expected));
         }

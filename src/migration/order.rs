@@ -139,6 +139,20 @@ pub(crate) fn names_its_version(path: &str) -> bool {
     !place.again && place.history.is_some() && (place.leads || apart)
 }
 
+/// Whether the files of one history number their steps behind a word: padded, as `Script0001 - rooms.sql`, or one after the other, as
+/// `patch9.sql` and `patch10.sql`. `mysql57.sql` and `mysql80.sql` do neither.
+pub(super) fn numbers_its_steps(paths: &[&str]) -> bool {
+    let Some(numbers) = paths.iter().map(|path| FileOrder::of(path).number()).collect::<Option<Vec<_>>>() else {
+        return false;
+    };
+    let is_padded = |path: &&str| {
+        let name = path.rsplit('/').next().unwrap_or(path);
+        name.trim_start_matches(|char: char| !char.is_ascii_digit()).starts_with('0')
+    };
+    paths.iter().any(is_padded)
+        || numbers.len() > 1 && numbers.array_windows().all(|[one, next]| next.checked_sub(*one) == Some(1))
+}
+
 /// What both ways of one version share, and no other file; `None` for a file whose name says nothing of an order.
 pub(crate) fn version_of(path: &str) -> Option<String> {
     let place = FileOrder::of(path);
