@@ -10,7 +10,7 @@ use super::beside::read_migration;
 use super::terminal::output;
 use crate::config::read_file;
 use crate::failure::Failure;
-use crate::migration::{Folder, Selection, Text, is_sql, journal_name};
+use crate::migration::{Folder, Selection, Text, is_sql, journal_name, unknown_flyway_setting};
 
 /// How many of the files that are left out for one reason are named.
 const MOST_NAMED: usize = 8;
@@ -26,8 +26,8 @@ pub(super) fn migrations(folders: &[PathBuf], selection: &Selection) -> Result<V
         let files = files_in(folder)?;
         let deciding = |(name, path): (String, PathBuf)| Some((name, framework_deciding_by(&path)?));
         let mut beside = files.iter().cloned().chain(files_above(folder)).filter(|(name, _)| !selection.excludes(name));
-        if let Some((name, (framework, command))) = beside.find_map(deciding) {
-            return Err(refused(format!("`{name}` is a file of {framework}, which decides what runs."))
+        if let Some((name, Deciding { framework, command, by })) = beside.find_map(deciding) {
+            return Err(refused(format!("`{name}` is a file of {framework}, which decides what runs{by}."))
                 .hint(format!("Let {framework} run it: `schema migrate -- {command}`."))
                 .hint(format!(
                     "To run all SQL files in the order of their names, add `exclude = [{name:?}]` under `[migrations]` in \
@@ -47,8 +47,12 @@ pub(super) fn migrations(folders: &[PathBuf], selection: &Selection) -> Result<V
         let more = if more.is_empty() { String::new() } else { format!(", and {} before these", more.len()) };
         output::note(&format!("Left out {why}: {}{more}.", last.join(", ")));
     }
-    let read = |name| Ok(Text { doubt: doubts.remove(name), ..read_migration(&paths[name], journal_name(name))? });
-    files.into_iter().map(read).collect()
+    let read = |name: &&str| {
+        let mut text = read_migration(&paths[*name], journal_name(name))?;
+        (text.doubt, text.reading.is_among_flyways) = (doubts.remove(*name), Folder::is_among_flyways(&files, name));
+        Ok(text)
+    };
+    files.iter().map(read).collect()
 }
 
 /// Each file, with its path within the folder.
@@ -91,30 +95,25 @@ fn files_above(folder: &Path) -> Vec<(String, PathBuf)> {
     found
 }
 
-/// The framework and its command, if the file is a master changelog of Liquibase, or changes which files Flyway takes.
-fn framework_deciding_by(path: &Path) -> Option<(&'static str, &'static str)> {
-    const FLYWAY_DEFAULTS: [(&str, &str); 6] = [
-        ("target", "latest"),
-        ("cherryPick", ""),
-        ("sqlMigrationPrefix", "V"),
-        ("repeatableSqlMigrationPrefix", "R"),
-        ("sqlMigrationSeparator", "__"),
-        ("sqlMigrationSuffixes", ".sql"),
-    ];
+/// A file of a framework by which that would run something else than we do.
+struct Deciding {
+    framework: &'static str,
+    command: &'static str,
+    /// The end of a sentence that names the setting, or nothing.
+    by: String,
+}
+
+/// `Some` for a master changelog of Liquibase, and for Flyway's settings unless all are known to be harmless.
+fn framework_deciding_by(path: &Path) -> Option<Deciding> {
     let text = || read_file(path).map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).unwrap_or_default();
-    let is_deciding = |(key, value): (&str, &str)| {
-        let (key, value) = (key.trim().trim_start_matches("flyway."), value.trim_matches([' ', '"', '[', ']']));
-        FLYWAY_DEFAULTS.iter().any(|(known, default)| *known == key && *default != value && !value.is_empty())
-    };
     match (path.file_stem()?.to_str()?, path.extension()?.to_str()?.to_lowercase().as_str()) {
         _ if !path.is_file() => None,
-        ("flyway", "conf" | "toml") => text()
-            .lines()
-            .filter_map(|line| line.split_once('='))
-            .any(is_deciding)
-            .then_some(("Flyway", "flyway migrate")),
-        (_, "xml" | "yaml" | "yml" | "json" | "groovy") => {
-            text().contains("databaseChangeLog").then_some(("Liquibase", "liquibase update"))
+        ("flyway", ending @ ("conf" | "toml")) => {
+            let by = format!(" by `{}`", unknown_flyway_setting(&text(), ending == "toml")?);
+            Some(Deciding { framework: "Flyway", command: "flyway migrate", by })
+        }
+        (_, "xml" | "yaml" | "yml" | "json" | "groovy") if text().contains("databaseChangeLog") => {
+            Some(Deciding { framework: "Liquibase", command: "liquibase update", by: String::new() })
         }
         _ => None,
     }

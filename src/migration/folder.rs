@@ -48,6 +48,11 @@ pub(crate) struct Folder<'a> {
 }
 
 impl<'a> Folder<'a> {
+    /// Whether Flyway would run this file of it, although its name alone does not show that: `V2.sql` beside `V1__x.sql`.
+    pub(crate) fn is_among_flyways(files: &[&str], name: &str) -> bool {
+        name.rsplit('/').next().is_some_and(|own| own.starts_with('V') && !names::read(name).is_flyway)
+            && files.iter().any(|other| names::read(other).is_flyway)
+    }
     /// Orders the files of a folder.
     ///
     /// # Errors
@@ -67,6 +72,13 @@ impl<'a> Folder<'a> {
         if let Some(name) = others.iter().find(is_code) {
             return Err(format!(
                 "`{name}` is a migration that only its framework can run. Use `schema migrate -- COMMAND`."
+            ));
+        }
+        let has_flyways = sql.iter().any(|name| names::read(name).is_flyway);
+        if let Some(name) = sql.iter().find(|name| has_flyways && is_callback(name)) {
+            return Err(format!(
+                "`{name}` is a callback, which only Flyway runs at its moment. Use `schema migrate -- flyway migrate`, or \
+                 exclude it."
             ));
         }
         let undoes = |name: &str| paths_it_would_undo(name).iter().any(|up| sql.binary_search(&up.as_str()).is_ok());
@@ -120,13 +132,19 @@ fn doubts_of_versioned<'a>(files: &[&'a str]) -> BTreeMap<&'a str, Doubt> {
     doubts
 }
 
-/// Whether a file outside the main series is named as a migration, or as one of Flyway's callbacks.
+/// Whether a file outside the main series is named as a migration.
 fn may_framework_run(name: &str) -> bool {
     let own_name = name.rsplit('/').next().unwrap_or(name);
-    let is_callback =
-        |moment| own_name.strip_prefix(moment).is_some_and(|event: &str| event.starts_with(char::is_uppercase));
-    let is_migration = names::read(name).framework.is_some() && !own_name.starts_with(['v', 'B']);
-    is_migration || own_name.starts_with(char::is_numeric) || ["before", "after", "create"].into_iter().any(is_callback)
+    names::read(name).framework.is_some() && !own_name.starts_with(['v', 'B']) || own_name.starts_with(char::is_numeric)
+}
+
+/// Whether a file is named as a callback that `flyway migrate` may run.
+fn is_callback(name: &str) -> bool {
+    const OF_OTHER_COMMANDS: [&str; 5] = ["Clean", "EachUndo", "Info", "Repair", "Undo"];
+    let own_name = name.rsplit('/').next().unwrap_or(name);
+    ["before", "after", "create"].into_iter().filter_map(|moment| own_name.strip_prefix(moment)).any(|event| {
+        event.starts_with(char::is_uppercase) && !OF_OTHER_COMMANDS.iter().any(|other| event.starts_with(other))
+    })
 }
 
 /// Applies Flyway's own rules to a history of its files. `all` has the baselines, which the history may lack.
@@ -227,9 +245,8 @@ mod tests {
     fn files_run_in_the_order_of_their_framework() {
         for (names, expected) in [
             ("V10__c.sql R__v.sql V2__b.SQL U2__b.sql README.md", "V2__b.SQL V10__c.sql R__v.sql |"),
-            ("b/V1__a.sql a/V2__b.sql.gz afterMigrate.sql", "b/V1__a.sql a/V2__b.sql.gz afterMigrate.sql? |"),
+            ("b/V1__a.sql a/V2__b.sql.gz afterClean.sql", "b/V1__a.sql a/V2__b.sql.gz | afterClean.sql"),
             ("1.0/V2__a.sql 2.0/V1__b.sql 1.0/notes.sql", "2.0/V1__b.sql 1.0/V2__a.sql | 1.0/notes.sql"),
-            ("1.0/V1__a.sql 1.0/afterMigrateError.sql", "1.0/V1__a.sql 1.0/afterMigrateError.sql? |"),
             ("V1__a.sql 2_seed.sql r__x.sql V2-1__b.sql", "V1__a.sql 2_seed.sql? r__x.sql? | V2-1__b.sql"),
             ("B2__all.sql V1__a.sql V3__b.sql", "V1__a.sql B2__all.sql V3__b.sql |"),
             ("V1__a.sql V3_x.sql v4__y.sql V5.sql", "V1__a.sql V5.sql | V3_x.sql v4__y.sql"),
@@ -268,6 +285,8 @@ mod tests {
             ("1_a.sql 2_b.go", "`2_b.go` is a migration"),
             ("V1__a.sql V2__b.java", "`V2__b.java` is a migration"),
             ("V1__a.sql V2__b.sh", "`V2__b.sh` is a migration"),
+            ("V1__a.sql seed/beforeMigrate.sql", "`seed/beforeMigrate.sql` is a callback"),
+            ("1.0/V1__a.sql 1.0/afterMigrateError.sql", "is a callback"),
             ("notes.txt", "no SQL file"),
         ] {
             assert!(ordered(names).as_ref().is_err_and(|why| why.contains(expected)), "{names}: {:?}", ordered(names));

@@ -39,6 +39,7 @@ pub(crate) use self::binary_literals::with_hexadecimal_literals;
 pub(crate) use self::changesets::CHANGESET_MARK;
 pub(crate) use self::folder::{Doubt, Folder, Selection, is_sql, journal_name};
 pub(crate) use self::for_tests::for_tests;
+pub(crate) use self::framework::flyway_settings::unknown_flyway_setting;
 use self::framework::layout::{self, Layout, Section};
 use self::framework::lines::{self, Line};
 pub(crate) use self::framework::own_tables::{VERSION_TABLES, is_framework_table, repair_step};
@@ -103,6 +104,7 @@ impl<'a> MigrationFile<'a> {
             framework: None,
             values: BTreeMap::new(),
             script_config: None,
+            is_among_flyways: false,
             undoes_neighbour: false,
             is_script: false,
         };

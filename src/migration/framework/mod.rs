@@ -1,6 +1,7 @@
 //! Which framework a file belongs to. That is decided once, from what only that framework has; then its marks alone count.
 
 pub(super) mod flyway;
+pub(super) mod flyway_settings;
 pub(super) mod layout;
 pub(super) mod lines;
 pub(super) mod liquibase;
@@ -139,6 +140,8 @@ pub struct Reading {
     pub values: BTreeMap<String, String>,
     /// What `NAME.conf` beside it holds: Flyway's settings for this script.
     pub script_config: Option<String>,
+    /// Its folder shows that it is one of Flyway's.
+    pub is_among_flyways: bool,
     /// It is called `x_down.sql` or the like, and `x_up.sql` or `x.sql` stands beside it.
     pub undoes_neighbour: bool,
     /// A person gave it, so its line ends are read as its usual runner would. SQL from a program keeps every byte.
@@ -155,7 +158,7 @@ pub(super) fn decide(path: &str, text: &str, lines: &[Line<'_>], reading: &Readi
     if first.is_some_and(liquibase::is_header) {
         return (Framework::Liquibase, Evidence::Header);
     }
-    let configured = reading.script_config.as_ref().map(|_| Framework::Flyway);
+    let configured = (reading.script_config.is_some() || reading.is_among_flyways).then_some(Framework::Flyway);
     if let Some(framework) = configured.or(names::read(path).framework) {
         return (framework, Evidence::Name);
     }
