@@ -166,7 +166,7 @@ async fn an_unplanned_fence_notices_writes_during_a_stop() -> Outcome {
     let (wire, node) = (Tripwire::before(&sandbox).await, &sandbox.nodes()[0]);
     const REPLACED: &str = "CREATE TABLE new LIKE t; INSERT INTO new SELECT * FROM t; RENAME TABLE t TO gone, new TO t";
     const TRANSFER: &str = "UPDATE t SET v = v + IF(id = 1, 5, -5) WHERE id IN (1, 60000)";
-    for meanwhile in [None, Some((TRANSFER, "written 2 row(s)")), Some((REPLACED, "has lost the run's triggers"))] {
+    for meanwhile in [None, Some((TRANSFER, "written 2 row(s)")), Some((REPLACED, "was without the run's triggers"))] {
         loaded(&sandbox, "st_stop", TABLES).await;
         // The plan takes the UPDATE for small. The table grows before it runs.
         let apply = ["apply", "--accept", "writes-rejected", "-D", "st_stop", "-e", MIGRATION];

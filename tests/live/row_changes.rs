@@ -118,7 +118,7 @@ async fn each_table_of_a_delete_is_counted() -> Result<(), Error> {
     let both = plan("DELETE d, a FROM doc d JOIN attr a ON a.doc = d.id WHERE d.id <= 3").expect_code(0);
     assert_says(&both, &["doc: about 3 match", "attr: about 18,000 match"]);
     let pairs = plan("DELETE a, b FROM attr a JOIN attr b ON b.id = a.id + 30000 WHERE a.id < 30000").expect_code(1);
-    assert_says(&pairs, &["about 59,998 match", "Write one DELETE for each"]);
+    assert_says(&pairs, &["about 59,998 match", "one DELETE for each table"]);
     Ok(())
 }
 

@@ -27,11 +27,11 @@ const DATABASE: &str = "st_row_locks";
 const NO_TRIAL: &str = "CREATE TRIGGER idle BEFORE INSERT ON t FOR EACH ROW DO 0";
 
 /// It needs no fence, so it meets the locks of clients.
-const FILL: &str = "UPDATE t SET m = SIGN(id)";
+const FILL: &str = "UPDATE t SET m = SIGN(id) WHERE m IS NULL";
 
 fn table(key: &str, rows: usize) -> String {
     format!(
-        "CREATE TABLE t (id INT NOT NULL, n INT, m INT DEFAULT 0, {key} (id)) STATS_AUTO_RECALC = 0; \
+        "CREATE TABLE t (id INT NOT NULL, n INT, m INT, {key} (id)) STATS_AUTO_RECALC = 0; \
          INSERT INTO t (id, n) SELECT seq, 1 FROM seq_1_to_{rows};"
     )
 }
@@ -85,7 +85,7 @@ async fn rows_that_stay_locked_end_the_trial() -> Result<(), Error> {
     let ran = schema(&sandbox, &["apply", "--yes", "-D", DATABASE, "-e", sql]).expect_code(5);
     assert!(ran.stdout.contains("Lock wait timeout"), "{}", ran.stdout);
     client.query_drop("ROLLBACK").await.unwrap();
-    assert_eq!(node.value(&format!("SELECT MAX(n + m) FROM {DATABASE}.t")).await?.as_deref(), Some("1"));
+    assert_eq!(node.value(&format!("SELECT MAX(n + IFNULL(m, 0)) FROM {DATABASE}.t")).await?.as_deref(), Some("1"));
     Ok(())
 }
 
@@ -141,7 +141,7 @@ async fn beside_a_client(sandbox: &Sandbox, arguments: &[&str], sum: &str) -> Re
     outcome.unwrap();
     all_caught_up(sandbox).await;
     for node in sandbox.nodes() {
-        assert_eq!(node.value(&format!("SELECT SUM(n + m) FROM {DATABASE}.t")).await?.as_deref(), Some(sum));
+        assert_eq!(node.value(&format!("SELECT SUM(n + IFNULL(m, 0)) FROM {DATABASE}.t")).await?.as_deref(), Some(sum));
     }
     Ok(())
 }
