@@ -96,6 +96,7 @@ impl Routine {
         let head = &text[..statements.first().map_or(0, |first| first.start as usize)];
         let names = tokens(head, dialect).into_iter().filter(|token| token.is_name());
         let mut locals: HashSet<String> = names.map(|name| name.unquoted(head, dialect).to_lowercase()).collect();
+        let mut high_locals = HashSet::new();
         self.sets.extend(SessionUse::of(text, dialect).sets);
         let loops = tokens(text, dialect).iter().any(|word| word.is_any(text, &["LOOP", "UNTIL", "WHILE"]));
         let (mut prepared, mut transactions) = (HashMap::new(), Transactions::of(text, &statements, dialect));
@@ -104,7 +105,10 @@ impl Routine {
             let words = tokens(statement, dialect);
             let first = words.first()?;
             if let Some(ProgramStatement::Declare { names, .. }) = ProgramStatement::read(statement, dialect, &words) {
-                locals.extend(names.iter().map(|name| name.unquoted(statement, dialect).to_lowercase()));
+                let names = Vec::from_iter(names.iter().map(|name| name.unquoted(statement, dialect).to_lowercase()));
+                let default = words.last().and_then(|last| last.text(statement).parse::<u64>().ok());
+                high_locals.extend(names.iter().filter(|_| default > Some(MAX_BATCH_ROWS)).cloned());
+                locals.extend(names);
             }
             if first.is_any(statement, PROGRAM_ONLY_STATEMENTS) || first.is_word(statement, "DEALLOCATE") {
                 continue;
@@ -151,7 +155,9 @@ impl Routine {
                 (_, Kind::Query | Kind::Do) => {}
                 (_, Kind::Transaction) => {
                     self.commits = true;
-                    transactions.is_open = first.is_any(statement, &["START", "BEGIN"]);
+                    // A ROLLBACK mostly stands in a handler or a branch.
+                    transactions.is_open &= !first.is_word(statement, "COMMIT");
+                    transactions.is_open |= first.is_any(statement, &["START", "BEGIN"]);
                 }
                 (_, Kind::Call) => self.add_call_effects(statement, place, definitions)?,
                 (_, kind) if kind.class() == Class::Dml => {
@@ -165,12 +171,13 @@ impl Routine {
                             || locals.contains(&word.unquoted(statement, dialect).to_lowercase())
                     });
                     let is_high = |two: &[Token]| {
+                        let limit = constants.text(statement, dialect, &two[1..]).and_then(|it| it.parse().ok());
                         two[0].is_word(statement, "LIMIT")
-                            && constants.text(statement, dialect, &two[1..]).and_then(|it| it.parse().ok())
-                                > Some(MAX_BATCH_ROWS)
+                            && (limit > Some(MAX_BATCH_ROWS)
+                                || high_locals.contains(&two[1].unquoted(statement, dialect).to_lowercase()))
                     };
                     let is_batch = without_limit(statement, dialect).is_some() && !words.windows(2).any(is_high);
-                    self.unbounded |= place.adds_up || !(one.lists || loops && is_picked || is_batch);
+                    self.unbounded |= !one.lists && (place.adds_up || !(loops && is_picked || is_batch));
                     self.changed.extend(one.changed.into_iter().map(at_home));
                     self.named.extend(one.named.into_iter().map(at_home));
                 }
@@ -213,7 +220,10 @@ impl Transactions {
         const LOOP_WORDS: &[&str] = &["FOR", "LOOP", "REPEAT", "WHILE"];
         let (all, mut open, mut loops) = (tokens(text, dialect), Vec::<Token>::new(), Vec::new());
         let is_in_statement = |word: &Token| statements.iter().any(|it| (it.start..it.end).contains(&word.span.start));
-        let ends_transaction = |span: &&Span| crate::ddl::parse(span.of(text), dialect).kind == Kind::Transaction;
+        let ends_transaction = |span: &&Span| {
+            let first = all.iter().find(|word| word.span.start == span.start);
+            first.is_some_and(|word| word.is_any(text, &["COMMIT", "START"]))
+        };
         let ends = Vec::from_iter(statements.iter().filter(ends_transaction));
         for (at, word) in all.iter().enumerate().filter(|(_, it)| it.is_any(text, LOOP_WORDS) && !is_in_statement(it)) {
             if at == 0 || !all[at - 1].is_word(text, "END") {
@@ -353,6 +363,14 @@ mod tests {
                 false,
             ),
             ("WHILE i DO DELETE FROM t LIMIT 500000; END WHILE;", false, true),
+            ("DECLARE b INT DEFAULT 500000; WHILE i DO DELETE FROM t LIMIT b; END WHILE;", false, true),
+            (
+                "START TRANSACTION; WHILE i DO DELETE FROM t LIMIT 9; IF i THEN ROLLBACK; END IF; END WHILE; COMMIT;",
+                true,
+                true,
+            ),
+            ("START TRANSACTION; SAVEPOINT s; WHILE i DO DELETE FROM t LIMIT 9; END WHILE; COMMIT;", true, true),
+            ("START TRANSACTION; WHILE i DO INSERT INTO t VALUES (i); END WHILE; COMMIT;", true, false),
             ("UPDATE t SET n = 1 WHERE n IS NULL LIMIT a; INSERT INTO u VALUES (1);", false, false),
             ("DELETE FROM t WHERE id IN (SELECT id FROM (SELECT id FROM u LIMIT 5) x); COMMIT;", true, true),
         ] {

@@ -102,7 +102,7 @@ async fn a_constant_is_tried_once() -> Result<(), Error> {
 async fn a_purge_is_cut_by_the_children_that_it_reaches() -> Result<(), Error> {
     let sandbox = shared().await;
     let children = "CREATE TABLE c (id INT PRIMARY KEY, t INT, FOREIGN KEY (t) REFERENCES t (id) ON DELETE CASCADE);
-        INSERT INTO c SELECT seq, 10 + seq % 2 FROM seq_1_to_42000";
+        INSERT INTO c SELECT seq, 10 + seq % 2 FROM seq_1_to_62000";
     large(&sandbox, &format!("{children}; {}", noting("DELETE"))).await;
     run(&sandbox, "DELETE FROM t WHERE id DIV 2 = 5").expect_code(0);
     assert_eq!(largest_chunk(&sandbox).await?, 1);

@@ -108,7 +108,18 @@ async fn only_the_listed_shapes_run_without_a_fence() -> Outcome {
         (FILL, ""),
         (&fill_and_drop, ""),
         ("DELETE FROM t WHERE v > 0", ""),
-        ("UPDATE t SET v = 7 WHERE v IS NULL", ""),
+        ("UPDATE t SET note = FLOOR(RAND() * 9) WHERE note IS NULL", ""),
+        ("UPDATE t SET note = IF(RAND() < 0.5, 1, NULL) WHERE note IS NULL", "t"),
+        (
+            "CREATE TRIGGER clears BEFORE UPDATE ON t FOR EACH ROW SET NEW.note = NULLIF(NEW.note, 0);
+             UPDATE t SET note = v WHERE note IS NULL",
+            "t",
+        ),
+        ("INSERT INTO old SELECT * FROM t WHERE v > 0; SELECT COUNT(*) FROM old; DELETE FROM t WHERE v > 0", ""),
+        (
+            "INSERT INTO old SELECT * FROM t WHERE v > 0; SELECT (SELECT id FROM old); DELETE FROM t WHERE v > 0",
+            "old t",
+        ),
         ("UPDATE t SET v = 7 WHERE v = 100", "t"),
         ("UPDATE t SET code = UPPER(code)", "t"),
         ("CREATE TABLE n (id INT PRIMARY KEY, v INT); INSERT INTO n SELECT id, v FROM t", ""),
@@ -131,7 +142,11 @@ async fn only_the_listed_shapes_run_without_a_fence() -> Outcome {
     let beside_trigger =
         [(FILL, ""), (&fill_and_drop, "t"), (&format!("DROP TRIGGER logs; UPDATE t SET bank = 2; {LOGGED}"), "t")];
     let with_parent = [("UPDATE t SET v = v + bank", "bank t")];
-    for (more, cases) in [("DO 0", &on_plain_table[..]), (LOGGED, &beside_trigger), (CASCADES, &with_parent)] {
+    for (more, cases) in [
+        ("ALTER TABLE t ADD note INT; ALTER TABLE old ADD note INT", &on_plain_table[..]),
+        (LOGGED, &beside_trigger),
+        (CASCADES, &with_parent),
+    ] {
         loaded(&sandbox, "er_shapes", &format!("{TABLES} {more}")).await;
         for (sql, fenced) in cases {
             let plan = run(&sandbox, "er_shapes", &["plan", "--format", "json", "--accept", "writes-rejected"], sql);

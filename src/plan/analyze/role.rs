@@ -81,6 +81,11 @@ pub fn role(statement: &Statement, text: &str, dialect: Dialect) -> StatementRol
         ),
         Class::Dml if statement.kind == Kind::Dml => match text.get(..4) {
             Some(word) if word.eq_ignore_ascii_case("LOAD") => unsupported_role(statement.kind),
+            _ if calls_found_rows(text, dialect) => StatementRole::Unsupported(Reason::new(
+                ReasonCode::QueryRefused,
+                "FOUND_ROWS() would count a query of the run's own. Write SET @found = FOUND_ROWS() after the SELECT, and use \
+                 that variable.",
+            )),
             _ => StatementRole::Rows,
         },
         Class::Query | Class::Dml
@@ -100,6 +105,15 @@ pub fn role(statement: &Statement, text: &str, dialect: Dialect) -> StatementRol
         }
         _ => unsupported_role(statement.kind),
     }
+}
+
+fn calls_found_rows(text: &str, dialect: Dialect) -> bool {
+    const NAME: &str = "FOUND_ROWS";
+    // Most statements end here, without their tokens.
+    text.as_bytes().windows(NAME.len()).any(|word| word.eq_ignore_ascii_case(NAME.as_bytes()))
+        && sql::tokens(text, dialect)
+            .array_windows()
+            .any(|[name, next]| name.is_word(text, NAME) && next.is_punct(b'('))
 }
 
 /// Whether a run sends this query. A named lock is left out: it would hold on one node only, and hold up that node's drain.

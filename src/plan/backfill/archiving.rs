@@ -6,7 +6,21 @@ use crate::ddl::model::Catalog;
 use crate::dml::{SessionUse, Verb};
 use crate::plan::Analysis;
 use crate::plan::watch::replay::RowChange;
+use crate::sql::{Dialect, tokens};
 use crate::usage::{Reading, uses};
+
+/// Whether a query cannot fail by the rows that it finds. One that can may be a check, which must come before the DELETE.
+fn only_reports(sql: &str, dialect: Dialect) -> bool {
+    const AGGREGATES: &[&str] = &["AVG", "COUNT", "MAX", "MIN", "SUM"];
+    let all = tokens(sql, dialect);
+    let count = |words: &[&str]| all.iter().filter(|token| token.is_any(sql, words)).count();
+    let mut called = all.array_windows().filter(|[name, next]| name.is_name() && next.is_punct(b'('));
+    let gives_one_row = count(&["FROM"]) == 0 || count(AGGREGATES) > 0 && count(&["GROUP"]) == 0;
+    count(&["SELECT"]) == 1
+        && called
+            .all(|[name, _]| name.is_any(sql, AGGREGATES) || name.is_any(sql, &["CONCAT", "IN", "NOW", "ROW_COUNT"]))
+        && (gives_one_row || count(&["INTO"]) == 0)
+}
 
 impl RowHistory {
     /// The number of the INSERT .. SELECT that has just copied exactly the rows which `delete` removes. Only these `queries`
@@ -41,6 +55,7 @@ impl RowHistory {
             let mut thinned = delete.footprint.side_effects.iter().map(|(table, _)| table).chain([source]);
             let needed = SessionUse::of(&analysis.source.sql, analysis.dialect);
             read.opaque.is_empty()
+                && only_reports(sql, dialect)
                 && thinned.all(|table| read.reads(table, None).is_none())
                 && !needed.looks_back
                 && SessionUse::of(sql, dialect).sets.is_disjoint(&needed.names)

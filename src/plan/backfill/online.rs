@@ -35,9 +35,12 @@ impl RowHistory {
             Some(Verb::Update) if self.fills_new_columns(change) => OnlineShape::NewColumns,
             Some(Verb::Update)
                 if let Some(stores) =
-                    null_fill_condition(&analysis.source.sql, analysis.dialect, chunks.shown.as_deref()) =>
+                    null_fill_condition(&analysis.source.sql, analysis.dialect, chunks.shown.as_deref())
+                    // If a trigger kept a row NULL, the last passes would change that row again.
+                    && !change.written_columns().any(|place| change.implied.contains(&place))
+                    && let Some(shape) = OnlineShape::of_null_fill(stores, analysis.dialect) =>
             {
-                OnlineShape::Nulls(stores)
+                shape
             }
             _ => {
                 let replay = change.moved.as_ref().and_then(|_| self.replay_after_last(|it| it.copies.is_some()));

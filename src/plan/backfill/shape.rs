@@ -1,6 +1,5 @@
 //! The shapes of row changes whose chunks need no fence. `online.rs` finds them.
 
-use crate::dml::condition_place;
 use crate::sql::{Dialect, Function, tokens};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -13,17 +12,36 @@ pub(crate) enum OnlineShape {
     Archiving,
 }
 
+/// The names of the functions that a text calls.
+fn calls(sql: &str, dialect: Dialect) -> Vec<String> {
+    let all = tokens(sql, dialect);
+    let called = all.array_windows().filter(|[name, next]| name.is_name() && next.is_punct(b'('));
+    called.map(|[name, _]| name.text(sql).to_ascii_lowercase()).collect()
+}
+
+/// How often a text draws by lot.
+fn draws(sql: &str, dialect: Dialect) -> usize {
+    let is_random = |name: &&String| Function::Volatile.applies_to(name) && !Function::Clock.applies_to(name);
+    calls(sql, dialect).iter().filter(is_random).count()
+}
+
 impl OnlineShape {
+    /// The fill of NULLs that stores a value where `stores` holds, unless chance may decide that. A last pass would draw again.
+    pub(crate) fn of_null_fill(stores: String, dialect: Dialect) -> Option<Self> {
+        const NEVER_NULL_BY_CHANCE: &str = "ceil concat floor hex left lower md5 nextval or rand random_bytes replace round sha1 \
+            sha2 substr substring sys_guid to_base64 unhex upper uuid uuid_short";
+        let is_listed = |name: &String| NEVER_NULL_BY_CHANCE.split(' ').any(|listed| listed == name);
+        let chooses = tokens(&stores, dialect).iter().any(|word| word.is_any(&stores, &["CASE", "SELECT"]));
+        (draws(&stores, dialect) == 0 || !chooses && calls(&stores, dialect).iter().all(is_listed))
+            .then_some(Self::Nulls(stores))
+    }
+
     /// [`RowWork::sweep`](crate::plan::RowWork::sweep) for a statement of this shape.
     pub(crate) fn sweep(self, sql: &str, dialect: Dialect) -> Option<String> {
-        // Rows that are drawn by lot would be drawn again.
-        let (from, to) = condition_place(sql, dialect);
-        let is_random = |name: &str| Function::Volatile.applies_to(name) && !Function::Clock.applies_to(name);
-        let condition = &sql[from..to];
-        let draws =
-            tokens(condition, dialect).windows(2).any(|two| two[1].is_punct(b'(') && is_random(two[0].text(condition)));
+        let for_values = if let Self::Nulls(stores) = &self { draws(stores, dialect) } else { 0 };
         match self {
-            _ if draws => None,
+            // Rows that are drawn by lot would be drawn again.
+            _ if draws(sql, dialect) > for_values => None,
             Self::Nulls(stores) => Some(stores),
             Self::Deletion | Self::Archiving => Some("TRUE".to_owned()),
             Self::NewColumns | Self::ReplayedCopy => None,

@@ -296,7 +296,7 @@ async fn rows_that_a_rollback_leaves_are_named_and_not_changed_twice() -> Result
     assert_eq!(added(&sandbox, "tx_rollback").await?, "1");
 
     let answer = asked.stderr.split([' ', '`', '\n']).find(|word| word.starts_with("run-again@")).unwrap();
-    let deploy = Deploy::chunking(&sandbox, "tx_rollback", &["--accept", answer]);
+    let deploy = Deploy::chunking(&sandbox, "tx_rollback", &["--accept", answer, NO_ROLLBACK[0], NO_ROLLBACK[1]]);
     deploy.session(&["SET AUTOCOMMIT = 0", CORRECTED, "COMMIT"]).await;
     deploy.exit(0).expect_code(0);
     assert_eq!(added(&sandbox, "tx_rollback").await?, "3");

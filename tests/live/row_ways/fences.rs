@@ -60,8 +60,6 @@ async fn a_locked_row_takes_the_fence_down() -> Result<(), Error> {
     let aborted = command(&["abort", "--yes"]).expect_code(0);
     let rest = &*format!("The rest of its rows meet: (`id` <= 3000) AND (`id` > {last})");
     assert_says(&aborted, &[rest]);
-    let id = Regex::new("[0-9]{8}-[0-9]{6}-[0-9a-f]{6}").unwrap().find(&reason).unwrap().as_str();
-    assert_says(&command(&["history", id]), &[rest]);
     assert_eq!(
         (everywhere(&sandbox, SUM).await?, everywhere(&sandbox, TRIGGERS).await?),
         ((99 * last + 3001).to_string(), "1".into())

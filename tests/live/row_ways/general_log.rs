@@ -59,7 +59,8 @@ fn drawn(seed: u64) -> String {
             format!("BEGIN;\n{};\nCOMMIT;\n", statements.join(";\n"))
         }
     });
-    format!("{FIRST};\n{}", String::from_iter(steps))
+    // A SET after the last change would have no effect, and is not sent.
+    format!("{FIRST};\n{}DELETE FROM log WHERE n = @step;\n", String::from_iter(steps))
 }
 
 /// The statements of the last session that has begun the migration, with BEGIN and COMMIT around each transaction.

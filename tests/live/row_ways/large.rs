@@ -13,6 +13,7 @@ pub fn tests() -> Vec<Test> {
         test!(Quick, a_large_update_asks_and_offers_row_by_row),
         test!(Full, row_by_row_can_stand_in_the_file_and_in_the_policy),
         test!(Quick, no_moved_row_escapes_a_delete),
+        test!(Full, a_lot_in_a_join_is_drawn_once),
         test!(Full, no_moved_row_escapes_an_archiving),
         test!(Full, no_moved_row_escapes_a_fill_of_nulls),
     ]
@@ -78,6 +79,14 @@ async fn with_moved_rows(tables: &str, sql: &str, begun: &str) -> Result<crate::
     holder.disconnect().await.unwrap();
     assert_eq!(run.end(), 0);
     Ok(sandbox)
+}
+
+async fn a_lot_in_a_join_is_drawn_once() -> Result<(), Error> {
+    let sandbox = shared().await;
+    let config = load(&sandbox, &format!("{TABLE}; CREATE TABLE u (n INT PRIMARY KEY) SELECT 1 AS n")).await?;
+    apply(&config, "DELETE t FROM t JOIN u ON u.n = t.n AND RAND() < 0.8", &[]).expect_code(0);
+    assert_eq!(everywhere(&sandbox, "SELECT COUNT(*) BETWEEN 450 AND 750 FROM shop.t").await?, "1");
+    Ok(())
 }
 
 const FIRST_IS_GONE: &str = "SELECT COUNT(*) = 0 FROM shop.t WHERE id = 1";

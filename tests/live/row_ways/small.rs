@@ -16,6 +16,8 @@ pub fn tests() -> Vec<Test> {
         test!(Full, a_transaction_that_keeps_losing_gets_a_fence),
         test!(Full, without_triggers_it_asks_for_row_by_row),
         test!(Full, a_lost_sequence_value_stops_the_run),
+        test!(Full, a_repetition_restores_the_variables_of_triggers),
+        test!(Full, a_repetition_takes_no_other_sequence_value),
         test!(Full, a_query_that_fails_before_the_commit_undoes_its_transaction),
     ]
 }
@@ -68,6 +70,39 @@ async fn a_lost_transaction_is_repeated_in_its_session() -> Result<(), Error> {
     assert_eq!(run.end(), 0);
     assert_eq!(everywhere(&sandbox, "SELECT GROUP_CONCAT(n ORDER BY id) FROM shop.person").await?, "102,3");
     assert_eq!(everywhere(&sandbox, "SELECT note FROM shop.member JOIN shop.team ON team.id = team").await?, "6");
+    Ok(())
+}
+
+/// The exit code of a run that has lost its first attempt at `person`.
+async fn after_one_loss(sandbox: &Sandbox, more: &str, sql: &str) -> Result<i32, Error> {
+    let config = load(sandbox, &format!("{PEOPLE}; {more}")).await?;
+    let holder = holder(sandbox, "person WHERE id = 2").await?;
+    let run = start(&config, sql, &[]);
+    abort_the_waiting_run(sandbox).await?;
+    holder.disconnect().await.unwrap();
+    let code = run.end();
+    if code != 0 {
+        schema_with(config.path(), &["abort", "--yes"]).expect_code(0);
+    }
+    Ok(code)
+}
+
+async fn a_repetition_restores_the_variables_of_triggers() -> Result<(), Error> {
+    const COUNTS: &str = "CREATE TRIGGER counts AFTER UPDATE ON person FOR EACH ROW SET @rows = @rows + 1";
+    let sandbox = shared().await;
+    let sql = "SET @rows = 0; UPDATE person SET n = n + 1; INSERT INTO team VALUES (@rows)";
+    assert_eq!(after_one_loss(&sandbox, COUNTS, sql).await?, 0);
+    assert_eq!(everywhere(&sandbox, "SELECT id FROM shop.team").await?, "2");
+    Ok(())
+}
+
+async fn a_repetition_takes_no_other_sequence_value() -> Result<(), Error> {
+    const SQL: &str = "INSERT INTO team VALUES (NEXTVAL(ids));
+        BEGIN; INSERT INTO member (id, team) VALUES (1, LASTVAL(ids)); INSERT INTO team VALUES (NEXTVAL(ids));
+        UPDATE person SET n = n + 1; COMMIT";
+    let sandbox = shared().await;
+    assert_eq!(after_one_loss(&sandbox, "DO 0", SQL).await?, 6);
+    assert_eq!(everywhere(&sandbox, "SELECT COUNT(*) FROM shop.member").await?, "0");
     Ok(())
 }
 

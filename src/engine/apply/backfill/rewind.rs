@@ -7,10 +7,12 @@ use super::clock;
 use super::unit::Unit;
 use crate::cluster::ClusterError;
 use crate::ddl::ast::{Body, Scope};
+use crate::dml::last_sequence_values;
 use crate::engine::apply::context::Context;
-use crate::engine::apply::context::migration_session::MigrationSession;
+use crate::engine::apply::context::migration_session::{MigrationSession, lost_sequence_value_error};
 use crate::engine::apply::context::saved_values::SavedValues;
 use crate::plan::{Plan, SessionStep};
+use crate::sql::tokens;
 
 /// A session as it is before a unit.
 pub(super) struct Beginning {
@@ -18,6 +20,8 @@ pub(super) struct Beginning {
     row_count: i64,
     /// `None` if the unit neither reads nor sets a variable.
     values: Option<SavedValues>,
+    /// The last values of sequences that the unit reads, by their expressions. No statement can restore one.
+    drawn: Vec<(String, Option<String>)>,
 }
 
 /// The SETs and queries that run inside the transaction of a unit.
@@ -27,7 +31,35 @@ fn inner_steps<'p>(plan: &'p Plan, unit: Unit<'_>) -> impl Iterator<Item = &'p S
 }
 
 pub(super) fn uses_variables(plan: &Plan, unit: Unit<'_>) -> bool {
-    unit.work().any(|rows| rows.needs_session) || inner_steps(plan, unit).next().is_some()
+    unit.work().any(|rows| rows.needs_session || rows.fires_triggers || rows.runs_programs)
+        || inner_steps(plan, unit).next().is_some()
+}
+
+async fn last_value(open: &mut MigrationSession, expression: &str) -> Result<Option<String>, ClusterError> {
+    let rows = open.query_narrowed(expression, &format!("SELECT CAST({expression} AS CHAR) LIMIT 1")).await?;
+    Ok(rows.scalar::<Option<String>>()?.flatten())
+}
+
+/// The last values of the sequences that a unit reads before it has drawn from them itself.
+async fn drawn_before(
+    plan: &Plan,
+    open: &mut MigrationSession,
+    unit: Unit<'_>,
+) -> Result<Vec<(String, Option<String>)>, ClusterError> {
+    let inside = unit.inside(plan);
+    let statements = (unit.first.index.min(*inside.start())..=*inside.end()).filter_map(|index| plan.statement(index));
+    let (mut draws, mut drawn) = (String::new(), Vec::new());
+    for sql in statements.map(|statement| &statement.execute) {
+        for value in last_sequence_values(sql, open.dialect) {
+            let name = value.trim_end_matches([')', '`', ' ']).rsplit(['(', '`', ' ', '.']).next().unwrap_or_default();
+            if !draws.contains(&name.to_lowercase()) {
+                drawn.push((value.to_owned(), last_value(open, value).await?));
+            }
+        }
+        let after_next = tokens(sql, open.dialect).into_iter().find(|word| word.is_any(sql, &["NEXT", "NEXTVAL"]));
+        draws.extend(after_next.map(|word| sql[word.span.start as usize..].to_lowercase()));
+    }
+    Ok(drawn)
 }
 
 async fn run_steps_outside(cx: &Context<'_>, open: &mut MigrationSession, unit: Unit<'_>) -> Result<(), ClusterError> {
@@ -45,7 +77,8 @@ impl Beginning {
         run_steps_outside(cx, open, unit).await?;
         open.show_results(&cx.run.reporter);
         let values = if uses_variables(cx.plan, unit) { Some(open.values().await?) } else { None };
-        Ok(Self { done: open.done, row_count: open.row_count, values })
+        let drawn = if values.is_some() { drawn_before(cx.plan, open, unit).await? } else { Vec::new() };
+        Ok(Self { done: open.done, row_count: open.row_count, values, drawn })
     }
 
     /// Rolls back, and restores the variables. Settings that the unit has changed take a new session.
@@ -66,6 +99,12 @@ impl Beginning {
             // The first session has shown those.
             open.results.clear();
             return Ok(());
+        }
+        // Where there was none yet, the unit has drawn it itself, by the default of a column.
+        for (value, before) in self.drawn.iter().filter(|(_, before)| before.is_some()) {
+            if last_value(open, value).await? != *before {
+                return Err(lost_sequence_value_error(value, "an attempt that was rolled back"));
+            }
         }
         if open.shares_clock {
             clock::restart(open).await?;

@@ -180,10 +180,7 @@ impl MigrationSession {
     async fn refuse_lost_sequence_value(&mut self, sql: &str) -> Result<(), ClusterError> {
         for value in last_sequence_values(sql, self.dialect) {
             if self.query_narrowed(value, &format!("SELECT {value} IS NULL LIMIT 1")).await?.scalar()? == Some(true) {
-                return Err(ClusterError::Unsupported(format!(
-                    "The value of `{value}` was lost with the run's earlier session, and would now be NULL. End the run with \
-                     `schema abort`, and apply the rest with that number written out."
-                )));
+                return Err(lost_sequence_value_error(value, "the run's earlier session"));
             }
         }
         Ok(())
@@ -282,6 +279,13 @@ fn names_checks(sql: &str, dialect: Dialect) -> bool {
         text.contains("unique_checks") || text.contains("foreign_key_checks")
     };
     has_name(sql) && tokens(sql, dialect).iter().any(|it| it.kind != TokenKind::String && has_name(it.text(sql)))
+}
+
+pub(crate) fn lost_sequence_value_error(value: &str, lost_with: &str) -> ClusterError {
+    ClusterError::Unsupported(format!(
+        "The value of `{value}` was lost with {lost_with}. End the run with `schema abort`, and apply the rest with that number \
+         written out."
+    ))
 }
 
 pub(crate) fn text_not_journaled_error() -> ClusterError {

@@ -6,6 +6,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::cluster::{ClusterError, Connector, Session};
+use crate::consent::{Question, Risk, Subject, advice};
 use crate::engine::apply::context::Context;
 use crate::engine::apply::context::fence_clock::{FenceClock, Reading};
 use crate::engine::runtime::journal_writer::FenceNotice;
@@ -28,6 +29,8 @@ pub(super) struct FenceLimit<'a> {
     connector: Connector,
     reporter: Reporter<'a>,
     notice: FenceNotice,
+    /// Its answer lets a fence stand for as long as the statements take. `None` if that is given.
+    overrun: Option<Question>,
     /// What other commands have been told.
     shown: Vec<Fenced>,
     next_look: Instant,
@@ -46,6 +49,10 @@ impl<'a> FenceLimit<'a> {
             connector: cx.run.connector.clone(),
             reporter: cx.run.reporter.clone(),
             notice: cx.run.writer.fence_notice(),
+            overrun: cx
+                .consent()
+                .require(Question::new(Risk::WritesRejected, &Subject::named(&[cx.run.id()]), ""))
+                .err(),
             shown: Vec::new(),
             next_look: Instant::now() + LOOK_INTERVAL,
             pass: 0,
@@ -112,8 +119,14 @@ impl<'a> FenceLimit<'a> {
         }
         let (factor, more) = if is_stuck { LIMIT_WITHOUT_PROGRESS } else { LIMIT };
         let age = reading.age.as_secs_f64();
-        let planned = (age > more).then(|| self.planned_seconds()).flatten()?;
-        (age > planned * factor + more).then(|| format!("The plan had expected about {}.", seconds(planned)))
+        let (planned, overrun) = ((age > more).then(|| self.planned_seconds()).flatten()?, self.overrun.as_ref()?);
+        (age > planned * factor + more).then(|| {
+            let option = advice::option([overrun]);
+            format!(
+                "The plan had expected about {}. To let it stand to the end, resume with `{option}`.",
+                seconds(planned)
+            )
+        })
     }
 
     /// The time of the plan's longest fence, or of the present pass, whose fence the plan may lack. `None` if one is unknown.
