@@ -252,6 +252,8 @@ async fn a_condition_that_is_always_true_is_none() -> Outcome {
     for sql in ["DELETE FROM bank WHERE 1 = 1", "DELETE FROM bank WHERE true"] {
         assert_says(&run(&sandbox, "er_all", &["apply"], sql).expect_code(3), &["--accept data-loss"]);
     }
+    run(&sandbox, "er_all", &["apply"], "DELETE bank FROM bank JOIN (SELECT 2 AS id) one USING (id)").expect_code(0);
+    assert_eq!(value(&sandbox, "SELECT GROUP_CONCAT(id) FROM er_all.bank").await?, "1");
     Ok(())
 }
 

@@ -184,8 +184,8 @@ async fn a_finished_command_of_migrate_keeps_no_value() -> Result<(), Error> {
         INSERT INTO u VALUES (1, 'a')";
     sandbox.nodes()[0].execute_in("shop", tables).await?;
     // The changes of `t` run in chunks, and that of `u` is a fill.
-    let sql = "SET @a = '$'; SET @b = CONCAT(@a, 'x'); UPDATE t SET card = AES_ENCRYPT(card, @b) WHERE id % 50 = 0; \
-        UPDATE t SET n = n + 1 WHERE id % 50 = 0 AND old <> '$'; ALTER TABLE u ADD b TEXT; UPDATE u SET b = CONCAT(a, '$'); \
+    let sql = "SET @a = '$'; SET @b = CONCAT(@a, 'x'); UPDATE t SET card = AES_ENCRYPT(card, @b); \
+        UPDATE t SET n = n + 1 WHERE old <> '$'; ALTER TABLE u ADD b TEXT; UPDATE u SET b = CONCAT(a, '$'); \
         ALTER TABLE u DROP a";
     let (sql, login) = (sql.replace('$', SECRET), format!("--defaults-file={}", sandbox.app_cnf().display()));
     let tool = ["--", "/usr/bin/mariadb", &login, "-h{host}", "-P{port}", "shop", "-e", &sql];

@@ -14,7 +14,7 @@ impl Deletion {
         let (table, others) = analysis.effect.names.split_first().filter(|_| change.verb == Verb::Delete)?;
         let (sql, dialect) = (analysis.source.sql.as_str(), analysis.dialect);
         let (from, to) = condition_place(sql, dialect);
-        let is_partial = crate::sql::tokens(sql, dialect).iter().any(|token| token.is_word(sql, "PARTITION"));
+        let is_partial = crate::sql::tokens(sql, dialect).iter().any(|token| token.is_any(sql, &["JOIN", "PARTITION"]));
         let condition = String::from_iter(sql[from..to].split_whitespace()).to_uppercase();
         let all = ["", "1", "1=1", "TRUE"].contains(&condition.as_str())
             && change.named.len() == 1

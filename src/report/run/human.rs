@@ -114,7 +114,7 @@ pub fn words(event: &Stamped, style: Style) -> Option<Line> {
         }
         Event::RowsFinished { rows, seconds, .. } => log(format!("{} changed in {seconds:.2} s", count(rows, "row"))),
         Event::QueryResult { statement, rows, .. } => {
-            log(format!("statement {statement} returns {}", count(&rows.len(), "row")))
+            log(format!("statement {statement} returns {}", count(rows.len(), "row")))
         }
         Event::Verified { nodes, .. } => log(format!("{}  {}", nodes.join(" "), style.good("equal, as planned"))),
         Event::ComparingRows { text, .. } | Event::CheckingIndexes { text } => progress(text.clone()),

@@ -271,6 +271,7 @@ async fn a_repeated_statement_needs_an_answer_of_its_own() -> Result<(), Error> 
 async fn an_answer_does_not_pass_to_the_twin_of_its_statement_at_the_next_start() -> Result<(), Error> {
     let sandbox = shared().await;
     load(&sandbox, "").await?;
+    sandbox.nodes()[0].execute_in("shop", "CREATE TABLE schema_migrations (version INT PRIMARY KEY)").await?;
     let folder = Folder::of(&[]);
     let start = |sql: &str, options: &[&str]| {
         let source = format!("source {}", folder.write(("steps.sql", sql)));
@@ -278,7 +279,8 @@ async fn an_answer_does_not_pass_to_the_twin_of_its_statement_at_the_next_start(
         client.arg("--abort-source-on-error");
         ran(through(&sandbox.schema_toml(), options, &client))
     };
-    let both = "RENAME TABLE t TO old; DROP TABLE old; RENAME TABLE parent TO old; DROP TABLE old;";
+    let both = "RENAME TABLE t TO old; DROP TABLE old; RENAME TABLE parent TO old;
+        INSERT INTO schema_migrations VALUES (1); DROP TABLE old;";
     let first = advised(&start(both, &["--forget"]).expect_code(1)).pop_first().unwrap();
     let mut second = advised(&start(both, &["--accept", &first]).expect_code(1));
     second.remove(&first);

@@ -17,7 +17,7 @@ const SEEDS: u64 = 6;
 /// All that a run may add. None of it changes a user's row, an isolation level, or what a statement computes.
 const OURS: &str = r"(?x)
       galera_schema | ^IF\ ROW_COUNT\(\) | ^END\ IF$                      # the progress mark
-    | ^SELECT\  | ^DO\ 0$ | ^EXECUTE\ IMMEDIATE\ _utf8mb4\ x'4558504c41494e   # reads, and EXPLAIN
+    | ^SELECT\  | ^DO\ 0$ | ^EXPLAIN\  | ^EXECUTE\ IMMEDIATE\ _utf8mb4\ x'4558504c41494e   # reads, and EXPLAIN
     | ^USE\  | ^SET\ NAMES\ utf8mb4$ | ^SET\ SESSION\ (wsrep_sync_wait|character_set_client)\ =   # the session's start
     | ^SET\ SESSION\ autocommit\ =\ 1";
 const TABLES: &str = "CREATE TABLE t (id INT PRIMARY KEY, n INT, note TEXT);

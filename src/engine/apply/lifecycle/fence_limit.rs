@@ -77,6 +77,7 @@ impl<'a> FenceLimit<'a> {
     }
 
     /// Returns once, with the cause for which the run must stop.
+    #[expect(clippy::disallowed_methods, reason = "It only ticks beside an action, and is dropped when that ends.")]
     pub(super) async fn until_reached(&mut self) -> String {
         loop {
             sleep_until(self.next_look).await;

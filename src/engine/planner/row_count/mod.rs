@@ -15,7 +15,7 @@ use crate::dml::DeleteHistory;
 use crate::dml::{Chunks, Head, MatchedRows, Selection, written_rows_query};
 use crate::engine::scratch::session::{self, only_reads};
 use crate::plan::facts::{TableFacts, TableName};
-use crate::plan::{Analysis, Deletion, MAX_ROWS_PER_TRANSACTION, RowBytes, RowWork, StatementRole, max_unchunked_rows};
+use crate::plan::{Analysis, Deletion, MAX_ROWS_PER_TRANSACTION, RowBytes, StatementRole, max_unchunked_rows};
 use crate::sql::Dialect;
 
 /// A count that takes longer is given up.
@@ -133,7 +133,8 @@ impl Counter<'_> {
             (row.max_unchunked_rows(max_unchunked_rows(self.max_stall)), row.max_rows_without_consent(self.max_stall));
         let mut few = examined.filter(|rows| *rows <= most);
         // The rows that match decide, and not those that are examined. Where chunks need no question, the run can still count them.
-        let is_left_to_run = is_fed && facts.rows.as_ref().is_some_and(RowWork::chunks_freely);
+        let is_left_to_run =
+            facts.rows.as_ref().is_some_and(|rows| (is_fed || rows.needs_session) && rows.chunks_freely());
         if few.is_none() && has_chunks && !is_left_to_run {
             few = rows_written_if_few(session, sql, &tables, most, self.patience()).await;
         } else if few > Some(UNCOUNTED_ROWS) && facts.rows.as_ref().is_some_and(|rows| rows.transaction.is_some()) {
