@@ -6,9 +6,9 @@ use super::support::{Shared, Test, database, schema, schema_with, shared};
 pub fn tests() -> Vec<Test> {
     vec![
         test!(Long, all_nodes_get_the_same_rows),
-        test!(Full, no_time_zone_stays_in_an_applier),
+        test!(Long, no_time_zone_stays_in_an_applier),
         test!(Full, rows_of_one_node_are_neither_written_nor_converted),
-        test!(Full, the_key_of_a_foreign_key_gives_way),
+        test!(Long, the_key_of_a_foreign_key_gives_way),
     ]
 }
 

@@ -26,7 +26,7 @@ pub fn tests() -> Vec<Test> {
         test!(Quick, conversion_window),
         test!(Long, a_window_that_a_node_has_lost_is_opened_again),
         test!(Quick, a_value_that_does_not_fit_stops_the_roll),
-        test!(Full, a_question_to_the_rows_that_does_not_end_stops_the_roll),
+        test!(Long, a_question_to_the_rows_that_does_not_end_stops_the_roll),
         test!(Full, the_rows_are_asked_before_a_later_pass),
         test!(Quick, clients_that_stay_stop_the_roll),
         test!(Quick, a_blocker_delays_toi_and_then_refuses_it),

@@ -10,7 +10,7 @@ pub fn tests() -> Vec<Test> {
     vec![
         test!(Full, a_handler_ignores_only_its_errors),
         test!(Full, new_tables_are_seeded_if_they_are_empty),
-        test!(Full, a_distinct_copy_gets_a_primary_key),
+        test!(Long, a_distinct_copy_gets_a_primary_key),
     ]
 }
 

@@ -28,7 +28,7 @@ pub fn tests() -> Vec<Test> {
         test!(Long, a_stale_procedure_is_loaded_anew_and_keeps_its_connection),
         test!(Full, a_table_that_our_triggers_wrote_goes_with_a_key_for_their_table),
         test!(Quick, a_table_stays_connected_after_its_trigger_or_cascade_has_gone),
-        test!(Full, a_stopped_run_and_a_kept_table_get_safe_triggers),
+        test!(Long, a_stopped_run_and_a_kept_table_get_safe_triggers),
         test!(Full, a_fence_is_taken_again_before_the_run_goes_on),
     ]
 }

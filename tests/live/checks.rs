@@ -24,7 +24,7 @@ pub fn tests() -> Vec<Test> {
         test!(Quick, of_what_the_account_may_do),
         test!(Quick, of_a_cluster_that_is_paused),
         test!(Quick, of_locks_that_do_not_show),
-        test!(Full, of_holders_and_bystanders),
+        test!(Long, of_holders_and_bystanders),
         test!(Full, of_a_node_that_cannot_be_spared_any_more),
         test!(Long, of_another_version_a_full_disk_and_a_node_cut_off),
         test!(Quick, of_what_a_saved_plan_rests_on),

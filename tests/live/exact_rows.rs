@@ -20,7 +20,7 @@ pub fn tests() -> Vec<Test> {
     vec![
         test!(Quick, only_the_listed_shapes_run_without_a_fence),
         test!(Quick, a_long_fence_asks_only_beside_writers_and_tears_no_transfer),
-        test!(Full, an_unplanned_fence_notices_writes_during_a_stop),
+        test!(Long, an_unplanned_fence_notices_writes_during_a_stop),
         test!(Quick, a_statement_that_fails_leaves_no_row_changed),
         test!(Quick, what_weakens_the_sql_is_asked),
         test!(Quick, archiving_leaves_each_row_in_one_table),

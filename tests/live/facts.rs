@@ -23,7 +23,7 @@ pub fn tests() -> Vec<Test> {
         test!(Full, the_plugins_name_holders_and_free_disk),
         test!(Full, changed_globals_and_desync_show),
         test!(Full, another_cluster_and_a_dead_node_show),
-        test!(Full, least_privilege),
+        test!(Long, least_privilege),
         test!(Full, status_exports_sizes_for_lint),
     ]
 }

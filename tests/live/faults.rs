@@ -33,7 +33,7 @@ pub fn tests() -> Vec<Test> {
         test!(Long, a_node_is_gone_for_good),
         test!(Long, a_node_that_was_left_out_is_back_too_early),
         test!(Full, the_disk_is_full_on_one_node),
-        test!(Full, a_second_tool_and_a_person),
+        test!(Long, a_second_tool_and_a_person),
         test!(Full, rsu_that_does_not_begin_is_caught),
         test!(Long, the_holder_is_frozen_and_woken),
     ]

@@ -18,7 +18,7 @@ pub fn tests() -> Vec<Test> {
         test!(Long, the_journals_node_is_frozen),
         test!(Full, a_key_is_made_anew),
         test!(Full, the_journal_is_dropped),
-        test!(Full, somebody_changes_the_table_between_statements),
+        test!(Long, somebody_changes_the_table_between_statements),
     ]
 }
 

@@ -15,12 +15,12 @@ pub fn tests() -> Vec<Test> {
     vec![
         test!(Long, every_class_has_a_way_as_it_is_written),
         test!(Full, methods_follow_the_facts),
-        test!(Full, a_table_that_was_just_loaded),
+        test!(Long, a_table_that_was_just_loaded),
         test!(Long, a_quick_fulltext_key_makes_no_rebuild_cheap),
         test!(Full, a_cheaper_split_ends_in_the_same_table),
         test!(Quick, what_a_dropped_fulltext_key_left_is_seen),
         test!(Quick, what_cannot_be_read_is_told_with_its_place),
-        test!(Full, rows_in_the_way_are_shown),
+        test!(Long, rows_in_the_way_are_shown),
         test!(Full, values_that_cannot_cross_are_asked_for),
         test!(Full, tables_that_do_not_fit),
         test!(Full, a_node_with_other_settings),
@@ -28,7 +28,7 @@ pub fn tests() -> Vec<Test> {
         test!(Full, a_node_that_is_down),
         test!(Quick, nodes_that_define_a_table_differently),
         test!(Full, a_change_on_its_way_is_no_difference),
-        test!(Full, what_moves_no_row_may_stall_too_long),
+        test!(Long, what_moves_no_row_may_stall_too_long),
         test!(Full, settings_that_stay_on_one_node),
         test!(Quick, a_saved_plan_goes_stale),
         test!(Full, a_saved_plan_looks_again_at_sizes_rows_and_policy),
@@ -36,9 +36,9 @@ pub fn tests() -> Vec<Test> {
         test!(Full, no_row_is_locked),
         test!(Full, warnings_follow_the_lint_rules),
         test!(Full, a_zero_date_that_the_mode_forbids_is_copied_away),
-        test!(Full, nothing_real_is_touched),
+        test!(Long, nothing_real_is_touched),
         test!(Quick, conditions_are_still_followed),
-        test!(Full, no_text_runs_before_it_is_asked_for),
+        test!(Long, no_text_runs_before_it_is_asked_for),
     ]
 }
 

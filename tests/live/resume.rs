@@ -24,17 +24,17 @@ use crate::support::{PATIENCE, POLICY, Ran, Test, database, program, until};
 pub fn tests() -> Vec<Test> {
     vec![
         test!(Full, killed_at_every_step),
-        test!(Full, aborted_after_a_kill),
+        test!(Long, aborted_after_a_kill),
         test!(Quick, signals_leave_every_node_in_rotation),
         test!(Quick, toi_killed),
-        test!(Full, toi_killed_and_aborted),
+        test!(Long, toi_killed_and_aborted),
         test!(Full, a_state_transfer_in_between),
         test!(Full, nothing_to_do),
         test!(Quick, other_balancers_are_refused),
         test!(Quick, an_interrupted_drain_is_undone),
         test!(Long, globals_of_the_server_change_nothing),
         test!(Quick, everybody_is_told_first_of_a_dead_run),
-        test!(Full, everybody_is_told_first_of_others_at_work),
+        test!(Long, everybody_is_told_first_of_others_at_work),
     ]
 }
 

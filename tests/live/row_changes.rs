@@ -20,7 +20,7 @@ pub fn tests() -> Vec<Test> {
         test!(Full, the_rows_that_match_are_weighed),
         test!(Long, a_wrong_estimate_does_not_pass_the_limit),
         test!(Full, clients_of_another_table_leave_a_statement_atomic),
-        test!(Full, a_withheld_text_is_read_from_its_file),
+        test!(Long, a_withheld_text_is_read_from_its_file),
         test!(Full, long_and_deep_statements_run),
     ]
 }

@@ -13,7 +13,7 @@ pub fn tests() -> Vec<Test> {
     vec![
         test!(Full, a_copy_yields),
         test!(Full, a_copy_without_a_unique_key_yields),
-        test!(Full, a_trial_yields),
+        test!(Long, a_trial_yields),
         test!(Full, an_update_yields),
         test!(Full, a_delete_yields),
         test!(Full, rows_that_stay_locked_end_the_trial),

@@ -15,7 +15,7 @@ pub fn tests() -> Vec<Test> {
         test!(Full, secrets_are_secret),
         test!(Full, a_node_stops_and_comes_back),
         test!(Full, haproxy_reloads),
-        test!(Full, command_line_life),
+        test!(Long, command_line_life),
         test!(Full, interrupted_up_leaves_nothing),
         test!(Full, two_at_the_same_moment),
     ]

@@ -12,7 +12,7 @@ pub fn tests() -> Vec<Test> {
         test!(Full, several_folders_are_one_history),
         test!(Full, attributes_of_liquibase_are_honoured_or_refused),
         test!(Full, a_dump_keeps_its_bytes),
-        test!(Full, an_idempotent_script_runs_what_is_pending),
+        test!(Long, an_idempotent_script_runs_what_is_pending),
         test!(Full, guards_and_settings_run_as_in_the_client),
         test!(Full, stand_ins_of_views_are_no_tables),
     ]

@@ -23,7 +23,7 @@ pub fn tests() -> Vec<Test> {
         test!(Long, a_move_goes_around_the_rows_that_clients_have_copied),
         test!(Full, a_replay_comes_before_a_new_constraint),
         test!(Full, a_replay_repairs_rows_under_the_mirror_of_a_new_check),
-        test!(Full, a_replay_comes_before_the_row_check_of_a_roll),
+        test!(Long, a_replay_comes_before_the_row_check_of_a_roll),
         test!(Full, a_unique_value_may_pass_from_one_row_to_another),
         test!(Full, a_cascade_into_the_source_is_replayed),
         test!(Long, moved_columns_are_computed_again_in_both_directions),

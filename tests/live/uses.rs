@@ -16,7 +16,7 @@ use crate::support::{Ran, Test, database, other_server, schema, shared};
 /// The tests of this area.
 pub fn tests() -> Vec<Test> {
     vec![
-        test!(Quick, what_fails_afterwards_was_named),
+        test!(Long, what_fails_afterwards_was_named),
         test!(Quick, a_query_of_a_view_uses_the_table_under_it),
         test!(Full, the_trigger_of_a_run_is_no_query),
         test!(Long, queries_of_a_framework_are_found),

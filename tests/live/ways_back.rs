@@ -12,7 +12,7 @@ use crate::support::{Test, database, schema_with, shared};
 
 /// The tests of this area.
 pub fn tests() -> Vec<Test> {
-    vec![test!(Full, lead_back), test!(Long, repairs_lead_both_ways), test!(Full, are_taken_by_abort)]
+    vec![test!(Long, lead_back), test!(Long, repairs_lead_both_ways), test!(Full, are_taken_by_abort)]
 }
 
 const PLAIN: &str = "(id int NOT NULL AUTO_INCREMENT PRIMARY KEY, a int DEFAULT 7 COMMENT 'it''s', b varchar(20) CHARACTER SET latin1 \

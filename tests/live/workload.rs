@@ -15,7 +15,7 @@ pub fn tests() -> Vec<Test> {
     vec![
         test!(Full, idle_cluster_gives_no_errors_and_loses_nothing),
         test!(Full, a_cut_and_a_stall_show),
-        test!(Full, the_shop_keeps_its_invariants),
+        test!(Long, the_shop_keeps_its_invariants),
     ]
 }
 

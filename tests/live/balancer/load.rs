@@ -18,7 +18,7 @@ pub fn tests() -> Vec<Test> {
         test!(Long, pooled_clients_notice_nothing),
         // Depends on timing: the server cannot check and close a connection atomically.
         test!(Search, close_idle_never_cuts_a_transaction),
-        test!(Full, who_stays_is_named_and_the_node_comes_back),
+        test!(Long, who_stays_is_named_and_the_node_comes_back),
         test!(Quick, who_comes_to_an_empty_node_is_seen),
         test!(Full, a_rehearsal_that_is_cut_off_is_mended),
     ]

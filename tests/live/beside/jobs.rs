@@ -14,18 +14,18 @@ use crate::support::{Test, all_caught_up, other_server, schema, schema_with, sha
 pub fn tests() -> Vec<Test> {
     vec![
         test!(Full, objects_made_during_a_roll_are_compared_before_the_window_closes),
-        test!(Full, a_large_table_made_during_a_roll_follows_it_under_writes),
+        test!(Long, a_large_table_made_during_a_roll_follows_it_under_writes),
         test!(Full, no_drain_begins_beside_a_named_lock_that_was_taken_since_the_plan),
         test!(Full, a_table_made_while_a_rename_rolls_keeps_its_values),
         test!(Full, uncompared_rows_keep_the_run_open),
         test!(Long, a_swap_asks_about_a_replica_that_has_come_since_the_plan),
-        test!(Full, a_waiting_copy_goes_when_its_table_is_emptied_or_altered),
+        test!(Long, a_waiting_copy_goes_when_its_table_is_emptied_or_altered),
         test!(Full, a_waiting_copy_outlives_a_rebuild),
         test!(Full, rows_are_compared_only_after_a_client_has_streamed),
-        test!(Full, rows_are_also_compared_after_a_rename_and_an_abort),
+        test!(Long, rows_are_also_compared_after_a_rename_and_an_abort),
         test!(Full, a_table_that_differed_has_its_rows_compared),
         test!(Full, writes_are_mirrored_beside_a_new_json_column),
-        test!(Full, triggers_ask_where_clients_draw_insert_ids),
+        test!(Long, triggers_ask_where_clients_draw_insert_ids),
         test!(Full, what_the_servers_cannot_show_is_asked_once),
         test!(Long, a_node_that_cannot_be_drained_rules_the_roll_out),
     ]

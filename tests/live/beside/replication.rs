@@ -26,8 +26,8 @@ pub fn tests() -> Vec<Test> {
         test!(Search, outlives_a_hundred_drawn_changes).within(Duration::from_secs(900)),
         test!(Long, keeps_its_relay_log_and_outlives_a_stop_that_still_waits),
         test!(Long, a_stop_may_take_longer_than_a_query).within(Duration::from_secs(400)),
-        test!(Full, stays_stopped_after_a_failover),
-        test!(Full, is_started_again_after_a_kill_and_never_ends_silently),
+        test!(Long, stays_stopped_after_a_failover),
+        test!(Long, is_started_again_after_a_kill_and_never_ends_silently),
     ]
 }
 

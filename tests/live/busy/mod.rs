@@ -27,7 +27,7 @@ pub fn tests() -> Vec<Test> {
         test!(Quick, a_parent_is_copied),
         test!(Full, a_table_without_keys_is_waited_for),
         test!(Full, small_changes_go_back_to_back),
-        test!(Full, a_backfill_is_replayed_behind_a_fence),
+        test!(Long, a_backfill_is_replayed_behind_a_fence),
         test!(Full, a_scan_ends_beside_inserts),
         test!(Long, triggers_reach_a_replica_and_a_recovery),
         test!(Long, a_lagging_node_and_a_second_database),

@@ -42,7 +42,7 @@ pub fn tests() -> Vec<Test> {
         test(Tier::Long, "10.5.29"),
         test(Tier::Long, servers::OLDER),
         test(Tier::Long, servers::NEWER),
-        test(Tier::Full, servers::NEXT_SERIES),
+        test(Tier::Long, servers::NEXT_SERIES),
         test(Tier::Long, "11.8.10"),
     ]
 }

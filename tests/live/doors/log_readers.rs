@@ -10,7 +10,7 @@ use crate::sites::{Outcome, site};
 use crate::support::{Test, database, schema, until};
 
 pub fn tests() -> Vec<Test> {
-    vec![test!(Full, the_plan_says_what_readers_of_the_log_will_meet)]
+    vec![test!(Long, the_plan_says_what_readers_of_the_log_will_meet)]
 }
 
 /// A statement as Maxwell reads it: a comment ends at the first `*/`, and one that begins with `/*!` is none.

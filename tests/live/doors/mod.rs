@@ -26,7 +26,7 @@ pub fn tests() -> Vec<Test> {
         test!(Quick, a_client_of_migrate_gets_the_written_statements_answers),
         test!(Quick, without_a_safe_spelling_the_run_asks),
         test!(Quick, a_lock_on_a_connected_table_is_waited_for),
-        test!(Full, without_an_eviction_a_node_is_drained_for_a_trigger),
+        test!(Long, without_an_eviction_a_node_is_drained_for_a_trigger),
     ];
     tests.extend(hold::tests());
     tests.extend(keys::tests());

@@ -27,7 +27,7 @@ pub fn tests() -> Vec<Test> {
         test!(Full, migrate_locks_and_flushes_triggers_on_11_8),
         test!(Full, a_table_that_is_never_free_is_changed_anyway),
         test!(Full, a_grandparent_is_awaited_and_then_given_up),
-        test!(Full, a_killed_or_frozen_run_holds_nobody),
+        test!(Long, a_killed_or_frozen_run_holds_nobody),
         test!(Long, six_hundred_killed_or_frozen_runs_hold_nobody),
     ]
 }

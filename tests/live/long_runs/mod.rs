@@ -29,7 +29,7 @@ pub fn tests() -> Vec<Test> {
         test!(Long, a_copy_is_paused_and_held_before_its_swap),
         test!(Full, a_lost_terminal_kills_no_statement),
         test!(Quick, a_roll_waits_for_a_replica),
-        test!(Quick, a_table_that_grows_in_the_wait_is_planned_anew),
+        test!(Long, a_table_that_grows_in_the_wait_is_planned_anew),
         test!(Quick, rows_that_the_migration_adds_count_for_its_stall),
         catch_up::benchmark(),
         stall_limit::benchmark(),

@@ -12,7 +12,7 @@ use crate::support::{Test, schema, shared};
 pub fn tests() -> Vec<Test> {
     let limit = Duration::from_secs(300 + 10 * seeds());
     vec![
-        test!(Full, a_revert_keeps_all_or_says_so).within(limit),
+        test!(Long, a_revert_keeps_all_or_says_so).within(limit),
         test!(Full, a_pulled_schema_stores_the_same).within(limit),
     ]
 }

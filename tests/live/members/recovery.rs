@@ -11,7 +11,7 @@ use crate::support::Test;
 
 pub fn tests() -> Vec<Test> {
     vec![
-        test!(Full, a_revert_keeps_what_the_second_site_wrote),
+        test!(Long, a_revert_keeps_what_the_second_site_wrote),
         test!(Long, a_swap_keeps_what_the_second_site_wrote),
         test!(Long, a_promoted_site_resumes_after_the_swap),
         test!(Long, a_restored_cluster_resumes),

@@ -16,7 +16,7 @@ use crate::terminal::Terminal;
 pub fn tests() -> Vec<Test> {
     vec![
         test!(Full, each_question_of_apply_takes_only_its_own_answer),
-        test!(Full, each_question_of_migrate_takes_only_its_own_answer),
+        test!(Long, each_question_of_migrate_takes_only_its_own_answer),
         test!(Quick, a_reviewed_drop_deploys_without_an_option),
         test!(Full, a_file_that_says_so_runs_each_time),
         test!(Full, each_edited_file_is_named),

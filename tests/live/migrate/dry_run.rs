@@ -17,11 +17,11 @@ use crate::support::{Test, Tier, all_caught_up, database, schema, shared};
 
 pub fn tests() -> Vec<Test> {
     let mut tests = vec![
-        test!(Quick, a_size_goes_through_renames_and_fills),
-        test!(Quick, what_runs_alone_is_planned_alone),
-        test!(Quick, the_care_for_a_source_is_foreseen),
+        test!(Long, a_size_goes_through_renames_and_fills),
+        test!(Long, what_runs_alone_is_planned_alone),
+        test!(Long, the_care_for_a_source_is_foreseen),
         test!(Long, a_transaction_and_a_loop_have_their_real_size),
-        test!(Full, a_retry_after_a_rollback_is_no_question),
+        test!(Long, a_retry_after_a_rollback_is_no_question),
         test!(Full, what_only_the_sample_lacks_refuses_nothing),
         test!(Quick, a_tool_cannot_reach_a_unix_socket),
     ];

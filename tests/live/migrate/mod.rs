@@ -54,7 +54,7 @@ pub fn tests() -> Vec<Test> {
         test!(Full, a_fill_is_not_skipped_after_a_repair_of_its_source),
         test!(Long, two_at_once_wait_for_each_other),
         test!(Long, killed_again_and_again_a_history_ends_once),
-        test!(Full, clients_get_what_a_node_would_give_them),
+        test!(Long, clients_get_what_a_node_would_give_them),
         test!(Quick, a_service_takes_several_clients),
         test!(Full, what_was_rolled_back_is_not_done_twice),
         test!(Quick, what_was_refused_half_way_goes_on_there),

@@ -13,7 +13,7 @@ pub fn tests() -> Vec<Test> {
     vec![
         test!(Quick, a_fill_is_replayed_before_its_source_goes),
         test!(Full, a_fill_is_replayed_across_a_second_start),
-        test!(Full, a_clients_value_needs_an_answer),
+        test!(Long, a_clients_value_needs_an_answer),
         test!(Long, a_clients_value_during_a_copy_is_answered_by_resume),
         test!(Full, nulls_are_filled_before_not_null),
         test!(Full, a_trigger_fires_once_for_each_filled_null),

@@ -26,12 +26,12 @@ pub fn tests() -> Vec<Test> {
         test!(Quick, chunks_defeat_no_setting_of_the_session),
         test!(Quick, rows_that_a_rollback_leaves_are_named_and_not_changed_twice),
         test!(Long, every_end_without_a_commit_strands_the_rows),
-        test!(Full, every_kind_of_commit_settles_the_rows),
-        test!(Full, a_second_attempt_changes_the_rows_once),
+        test!(Long, every_kind_of_commit_settles_the_rows),
+        test!(Long, a_second_attempt_changes_the_rows_once),
         test!(Quick, what_needs_no_chunks_is_rolled_back),
-        test!(Full, a_service_remembers_stranded_rows),
+        test!(Long, a_service_remembers_stranded_rows),
         test!(Full, the_dry_run_says_what_cannot_be_rolled_back),
-        test!(Quick, the_warnings_of_chunks_reach_the_tool),
+        test!(Long, the_warnings_of_chunks_reach_the_tool),
     ]
 }
 

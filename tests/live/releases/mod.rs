@@ -33,16 +33,18 @@ pub fn tests() -> Vec<Test> {
         test!(Script, record::record),
         test!(Script, progress::record_progress),
         test!(Full, stored_runs::a_newer_run_is_refused),
-        test!(Full, retired::a_swapped_copy_is_tidied),
+        test!(Long, retired::a_swapped_copy_is_tidied),
         test!(Full, retired::a_later_statement_is_planned_again),
     ];
     for release in Release::all() {
         let name = |test: &str| format!("releases::format_{}::{test}", release.0);
         let upgrade_tier = if release.is_newest() { Tier::Full } else { Tier::Long };
+        // The formats between the first and the newest repeat those two.
+        let at_ends = |first| if release.0 == first || release.is_newest() { Tier::Full } else { Tier::Long };
         tests.extend([
             Test::new(Tier::Offline, &name("every_key_is_read"), move || user_files::every_key_is_read(release)),
-            Test::new(Tier::Full, &name("the_baseline_holds"), move || user_files::the_baseline_holds(release)),
-            Test::new(Tier::Full, &name("finished_runs_are_read"), move || {
+            Test::new(at_ends(1), &name("the_baseline_holds"), move || user_files::the_baseline_holds(release)),
+            Test::new(at_ends(1), &name("finished_runs_are_read"), move || {
                 stored_runs::finished_runs_are_read(release)
             }),
             Test::new(upgrade_tier, &name("an_upgrade_is_resumed"), move || stored_runs::upgrade(release))
@@ -54,8 +56,7 @@ pub fn tests() -> Vec<Test> {
             }));
         }
         if release.0 >= 3 {
-            // The formats between the first and the newest repeat those two.
-            let tier = if release.0 == 3 || release.is_newest() { Tier::Full } else { Tier::Long };
+            let tier = at_ends(3);
             tests.extend([
                 Test::new(tier, &name("a_folder_goes_on"), move || progress::a_folder_goes_on(release)),
                 Test::new(tier, &name("a_refused_migrate_goes_on"), move || {
@@ -65,15 +66,17 @@ pub fn tests() -> Vec<Test> {
             ]);
         }
         if release.0 >= REPLAYED_BACKFILL.since {
-            tests.push(Test::new(Tier::Full, &name("writes_meanwhile_are_replayed"), move || {
-                stored_runs::writes_meanwhile_are_replayed(release)
-            }));
+            tests.push(Test::new(
+                at_ends(REPLAYED_BACKFILL.since),
+                &name("writes_meanwhile_are_replayed"),
+                move || stored_runs::writes_meanwhile_are_replayed(release),
+            ));
         }
         for case in CASES.iter().filter(|case| case.is_in(release)) {
             let name = |test: &str| name(&format!("{}_{test}", case.name.replace('-', "_")));
-            // The formats between the first and the newest of a case repeat those two, with fewer fields missing.
+            // The earlier formats of a case repeat its last one, with more fields missing.
             let is_last = release.is_newest() || !case.is_in(Release(release.0 + 1));
-            let usual = if release.0 == case.since || is_last { Tier::Full } else { Tier::Long };
+            let usual = if is_last { Tier::Full } else { Tier::Long };
             let tier = |test| if QUICK.contains(&(release.0, case.name, test)) { Tier::Quick } else { usual };
             tests.extend([
                 Test::new(tier("plan_runs"), &name("plan_runs"), move || saved_plans::runs(release, case)),

@@ -11,10 +11,10 @@ pub fn tests() -> Vec<Test> {
     vec![
         test!(Full, an_archiving_that_would_fail_changes_nothing),
         test!(Full, children_and_parents_are_archived_online),
-        test!(Full, the_rows_of_a_transaction_are_added_up),
+        test!(Long, the_rows_of_a_transaction_are_added_up),
         test!(Full, a_purge_loop_runs_also_with_execute),
         test!(Quick, queries_show_their_rows),
-        test!(Full, the_advice_for_a_delete_of_two_tables_gives_the_same_rows),
+        test!(Long, the_advice_for_a_delete_of_two_tables_gives_the_same_rows),
     ]
 }
 

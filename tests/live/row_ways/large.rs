@@ -14,8 +14,8 @@ pub fn tests() -> Vec<Test> {
         test!(Full, row_by_row_can_stand_in_the_file_and_in_the_policy),
         test!(Quick, no_moved_row_escapes_a_delete),
         test!(Full, a_lot_in_a_join_is_drawn_once),
-        test!(Full, no_moved_row_escapes_an_archiving),
-        test!(Full, no_moved_row_escapes_a_fill_of_nulls),
+        test!(Long, no_moved_row_escapes_an_archiving),
+        test!(Long, no_moved_row_escapes_a_fill_of_nulls),
     ]
 }
 

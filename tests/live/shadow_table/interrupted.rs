@@ -16,9 +16,9 @@ use crate::terminal::Terminal;
 
 pub fn tests() -> Vec<Test> {
     vec![
-        test!(Full, ctrl_c_asks_whether_to_drop_the_copy),
-        test!(Full, a_copy_waits_for_a_full_disk),
-        test!(Full, no_statement_holds_a_swap_for_good),
+        test!(Long, ctrl_c_asks_whether_to_drop_the_copy),
+        test!(Long, a_copy_waits_for_a_full_disk),
+        test!(Long, no_statement_holds_a_swap_for_good),
     ]
 }
 

@@ -14,13 +14,13 @@ use crate::support::{Test, caught_up, database, schema, shared, until};
 
 pub fn tests() -> Vec<Test> {
     vec![
-        test!(Quick, a_family_is_swapped_back_under_writes),
+        test!(Long, a_family_is_swapped_back_under_writes),
         test!(Search, resumed_after_a_kill_at_every_step),
         test!(Search, aborted_after_a_kill_at_every_step),
         test!(Long, a_write_that_does_not_fit_ends_it),
         test!(Long, no_write_is_lost_during_the_swap_back),
         test!(Long, what_has_expired_is_dropped),
-        test!(Full, a_later_change_asks_first),
+        test!(Long, a_later_change_asks_first),
         test!(Long, a_replica_follows),
         test!(Long, a_large_replaced_table_is_left_to_purge),
     ]

@@ -21,7 +21,7 @@ pub fn tests() -> Vec<Test> {
         test!(Full, an_odd_value_keeps_the_copy),
         test!(Long, chunks_follow_a_descending_key),
         test!(Full, a_slow_journal_shrinks_no_range),
-        test!(Full, sigterm_keeps_the_work),
+        test!(Long, sigterm_keeps_the_work),
         test!(Long, a_roll_builds_the_indexes),
         test!(Long, no_file_is_deleted_in_toi),
     ]

@@ -18,7 +18,7 @@ pub fn tests() -> Vec<Test> {
         test!(Long, a_swap_back_keeps_fractions_and_names_outside_ascii),
         test!(Full, the_old_table_holds_no_parent_after_the_swap),
         test!(Full, update_of_a_column_stays_in_its_trigger).needs(next_series),
-        test!(Full, audited_queries_need_consent_from_11_2).needs(next_series),
+        test!(Long, audited_queries_need_consent_from_11_2).needs(next_series),
     ]
 }
 

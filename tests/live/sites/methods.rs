@@ -23,7 +23,7 @@ pub fn tests() -> Vec<Test> {
     vec![
         test!(Long, each_method_with_one_writer_a_pool_and_an_exporter),
         test!(Long, each_method_with_read_only_standbys),
-        test!(Full, a_writer_that_gets_read_only_in_its_turn_stays_out),
+        test!(Long, a_writer_that_gets_read_only_in_its_turn_stays_out),
         test!(Long, a_lost_writer_that_returns_with_read_only_stays_out),
         test!(Long, the_writer_is_not_drained_for_a_node_with_read_only),
         test!(Long, a_roll_stops_before_all_backups_share_the_writes),

@@ -16,7 +16,7 @@ const ROLL: [&str; 6] = ["apply", "--yes", "--method", "rsu", "-e", "CREATE INDE
 pub fn tests() -> Vec<Test> {
     vec![
         test!(Long, a_pool_moves_twice_and_ends_on_the_writer),
-        test!(Quick, a_pool_that_stays_is_seen_first_and_resume_takes_the_new_policy),
+        test!(Long, a_pool_that_stays_is_seen_first_and_resume_takes_the_new_policy),
         test!(Quick, clients_past_the_balancer_are_named_by_the_plan),
     ]
 }

@@ -103,7 +103,7 @@ const CASES: [Case; 11] = [
 ];
 
 pub fn tests() -> Vec<Test> {
-    CASES.map(|case| Test::new(Tier::Quick, &format!("soak::known::{}", case.name), move || does_no_harm(case))).into()
+    CASES.map(|case| Test::new(Tier::Long, &format!("soak::known::{}", case.name), move || does_no_harm(case))).into()
 }
 
 impl Application for Case {

@@ -26,12 +26,12 @@ pub fn tests() -> Vec<Test> {
         test!(Quick, swapped_unique_values_are_repaired_in_one_transaction),
         test!(Quick, indexes::an_index_that_lacks_rows_is_found),
         test!(Long, indexes::indexes_of_every_kind_raise_no_alarm_under_writes),
-        test!(Full, hot_rows_raise_no_alarm_and_hide_no_difference),
+        test!(Long, hot_rows_raise_no_alarm_and_hide_no_difference),
         test!(Full, what_statements_cannot_repair_gets_advice),
         test!(Full, a_difference_behind_a_full_checksum_buffer_is_found),
         test!(Quick, what_was_not_compared_is_not_equal),
         test!(Quick, a_stopped_comparison_goes_on_from_its_checkpoint),
-        test!(Full, runs::a_run_compares_before_it_is_done),
+        test!(Long, runs::a_run_compares_before_it_is_done),
         test!(Full, runs::a_run_compares_the_others_when_a_node_is_voted_out),
     ]
 }
