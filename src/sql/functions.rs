@@ -15,8 +15,7 @@ pub(crate) enum Function {
     Caller,
     /// Reads the clock. A replicated statement carries the time of its start along, in whole seconds.
     Clock,
-    /// A query that calls it may be left out of a run. A named lock holds on one node only, and the lease in the whole
-    /// cluster. What sets a sequence is run in its place.
+    /// It changes no row of a table, so a query of a migration may call it.
     Harmless,
     /// Gives what an earlier statement of the session has left.
     LooksBack,
@@ -78,7 +77,7 @@ const FUNCTIONS: &[(&[Function], &str)] = &[
         "ascii char_length coalesce concat concat_ws crc32 greatest hex ifnull left length locate lower lpad ltrim \
          md5 nullif replace reverse right sha1 substr upper"),
     (&[ReadsOnly],
-        "cume_dist dense_rank first_value json_table lag last_value lead median nth_value ntile percent_rank \
+        "cume_dist dense_rank first_value json_table lag last_value lead median natural_sort_key nth_value ntile percent_rank \
          percentile_cont percentile_disc rank"),
     (&[Volatile], "master_gtid_wait uuid_v4 uuid_v7"),
     (&[OneValue],

@@ -208,6 +208,17 @@ fn refuse_side_effect(text: &str, dialect: Dialect) -> Option<Reason> {
 /// Why the values of a SET are refused: they cannot be evaluated again in each session, or would make the server parse statements
 /// differently from the plan.
 fn refuse_set_values(assignments: &[Assignment], text: &str, dialect: Dialect) -> Option<Reason> {
+    let is_wide = |one: &&Assignment| {
+        let value = one.value.of(text).to_ascii_lowercase();
+        matches!(one.name.as_str(), "character_set_connection" | "collation_connection")
+            && ["ucs2", "utf16", "utf32"].iter().any(|charset| value.contains(charset))
+    };
+    if let Some(one) = assignments.iter().find(is_wide) {
+        return Some(setting_refused(format!(
+            "Under this {} the server cannot read the run's own statements. Write CONVERT(.. USING ..) instead.",
+            one.name
+        )));
+    }
     let charset =
         assignments.iter().filter(|one| matches!(one.name.as_str(), "names" | "character_set_client" | "sql_mode"));
     for one in charset {
@@ -255,6 +266,8 @@ fn refuse_writing_query(text: &str, dialect: Dialect) -> Option<Reason> {
         let name = token.unquoted(text, dialect).to_lowercase();
         let known = Function::OneValue.applies_to(&name)
             || NON_FUNCTION_WORDS.contains(&name.as_str())
+            || MORE_NON_FUNCTION_WORDS.contains(&name.as_str())
+            || at > 0 && tokens[at - 1].is_any(text, &["WITH", "RECURSIVE"])
             // With an argument, LAST_INSERT_ID sets the value that later statements read.
             || Function::ReadsOnly.applies_to(&name)
                 && (name != "last_insert_id" || tokens.get(at + 2).is_some_and(|next| next.is_punct(b')')))
