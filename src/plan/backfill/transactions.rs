@@ -20,7 +20,7 @@ use crate::sql::{Dialect, tokens};
 pub(crate) struct Transactions {
     /// The transaction of the last statement, if that is a row change within one.
     pub(crate) of_statement: Option<usize>,
-    /// The statement number of the open BEGIN. While `autocommit` is off, that of the transaction's first row change or query.
+    /// The statement number of the open BEGIN. While `autocommit` is off, that of the transaction's first row change.
     begun: Option<usize>,
     /// `autocommit` is off.
     manual: bool,
@@ -74,7 +74,6 @@ impl Transactions {
                 self.temporary
                     .retain(|name| kind != Kind::DropTable || tree.objects.iter().all(|it| it.name.value != *name));
             }
-            (_, Kind::Query) if self.manual => self.begun = self.begun.or(Some(index)),
             (_, Kind::UnlockTables) if !self.has_locks => {}
             (_, kind @ (Kind::LockTables | Kind::UnlockTables)) => {
                 self.end();
