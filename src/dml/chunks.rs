@@ -112,7 +112,7 @@ pub struct Chunks {
 
 /// How `change`, parsed from `sql`, can run in chunks along the primary key of `table`. The error says why it cannot, as a
 /// fragment of a message.
-pub fn parts(change: &Change, sql: &str, dialect: Dialect, name: TableName, table: &Table) -> Result<Chunks, String> {
+pub fn chunks(change: &Change, sql: &str, dialect: Dialect, name: TableName, table: &Table) -> Result<Chunks, String> {
     let divisible = change.divisible.as_ref().map_err(ToString::to_string)?;
     let Some(primary) = table.keys.iter().find(|key| key.kind == Kind::Primary) else {
         return Err(format!("`{}` has no primary key", table.name));
@@ -350,7 +350,7 @@ mod tests {
         let catalog = Catalog::from_dump(table, Settings::of(version));
         let dialect = Dialect::new(version);
         let found = catalog.table(Some("d"), "t");
-        parts(&change(sql, dialect)?, sql, dialect, TableName::new("d", "t"), found.table()?).ok()
+        chunks(&change(sql, dialect)?, sql, dialect, TableName::new("d", "t"), found.table()?).ok()
     }
 
     #[test]
@@ -403,8 +403,8 @@ mod tests {
                  OR (`a` = 5 AND `b` > 'a')))",
             ),
         ] {
-            let parts = of(table, sql).unwrap();
-            assert_eq!(parts.statement(sql, Some(&bound(after)), &bound(last)), expected);
+            let chunks = of(table, sql).unwrap();
+            assert_eq!(chunks.statement(sql, Some(&bound(after)), &bound(last)), expected);
         }
     }
 
@@ -421,7 +421,7 @@ mod tests {
     fn an_hour_that_comes_twice_bounds_nothing() {
         let keys = |table: &str| {
             of(table, "UPDATE t SET n = 1")
-                .map(|parts| parts.key.into_iter().map(|column| column.name).collect::<Vec<_>>())
+                .map(|chunks| chunks.key.into_iter().map(|column| column.name).collect::<Vec<_>>())
         };
         assert!(keys("CREATE TABLE d.t (a INT, at TIMESTAMP, n INT, PRIMARY KEY (a, at));").is_none());
         let numbered = "CREATE TABLE d.t (a INT AUTO_INCREMENT, at TIMESTAMP, n INT, PRIMARY KEY (a, at));";

@@ -77,7 +77,7 @@ mod tests {
     use super::*;
     use crate::ddl::ServerProfile;
     use crate::ddl::model::Catalog;
-    use crate::dml::{Chunks, change, parts};
+    use crate::dml::{Chunks, change, chunks};
     use crate::sql::TableName;
 
     /// The chunk up to key 5 of an UPDATE of `c` with this join.
@@ -90,8 +90,8 @@ mod tests {
         let (sql, table) = (format!("UPDATE c {join} SET c.n = 1"), known("c").unwrap());
         let change = change(&sql, dialect).unwrap();
         let grouped = grouped_joins(&change.divisible.clone()?.groupings, (&sql, dialect), table, |it| known(&it.1))?;
-        let parts = Chunks { grouped, ..parts(&change, &sql, dialect, TableName::new("d", "c"), table)? };
-        Ok(parts.statement(&sql, None, &["5".to_owned()]).replace(['\n', '`'], ""))
+        let chunks = Chunks { grouped, ..chunks(&change, &sql, dialect, TableName::new("d", "c"), table)? };
+        Ok(chunks.statement(&sql, None, &["5".to_owned()]).replace(['\n', '`'], ""))
     }
 
     #[test]

@@ -37,7 +37,7 @@ mod tree;
 mod update;
 
 pub(crate) use chunkable::assigned_by_trigger;
-pub use chunks::{Chunks, KeyColumn, KeyKind, parts};
+pub use chunks::{Chunks, KeyColumn, KeyKind, chunks};
 pub(crate) use chunks::{key_kind, narrowed};
 pub use clauses::Head;
 pub(crate) use clauses::{

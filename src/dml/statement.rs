@@ -332,7 +332,7 @@ mod tests {
         ] {
             let change = read(sql);
             let alone = !change.reads_its_own(Some("shop"));
-            assert_eq!(change.divisible.ok().filter(|_| alone).map(|parts| parts.by.1).as_deref(), by, "{sql}");
+            assert_eq!(change.divisible.ok().filter(|_| alone).map(|divisible| divisible.by.1).as_deref(), by, "{sql}");
         }
     }
 

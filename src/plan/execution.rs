@@ -118,17 +118,21 @@ pub struct RowWork {
     /// The number of the first statement of the transaction. Statements with the same `unit` commit together.
     pub unit: usize,
     /// How the statement can run in chunks along a primary key.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub parts: Option<Chunks>,
+    #[serde(default, rename = "parts", skip_serializing_if = "Option::is_none")]
+    pub chunks: Option<Chunks>,
     /// Why the statement cannot run in chunks, as a fragment of a message. `None` also for an INSERT that lists its rows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub whole: Option<String>,
     /// The statement depends on state that an earlier statement left in the session.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub needs_session: bool,
-    /// The statement number of the BEGIN, where the file has a transaction around this statement.
+    /// The number of the statement that begins the file's transaction around this one: its BEGIN, or with autocommit off its
+    /// first query or row change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub transaction: Option<usize>,
+    /// The file has switched autocommit off, so another transaction follows each COMMIT of a procedure.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub without_autocommit: bool,
     /// The most rows that the policy allows in one write set. With more, the statement runs in chunks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub whole_up_to: Option<u64>,
@@ -215,23 +219,24 @@ pub struct KeyFence {
 impl RowWork {
     /// Whether the statement may run in chunks at any time, without a fence or a question.
     pub(crate) fn chunks_freely(&self) -> bool {
-        self.parts.is_some() && !self.needs_fence && !matches!(self.trial, Trial::Impossible(_))
+        self.chunks.is_some() && !self.needs_fence && !matches!(self.trial, Trial::Impossible(_))
     }
 
     /// Whether it is an INSERT or REPLACE with VALUES.
     pub(crate) const fn lists_its_rows(&self) -> bool {
-        self.parts.is_none() && self.whole.is_none()
+        self.chunks.is_none() && self.whole.is_none()
     }
 
     /// Says which rows the half-done chunks of statement `index` have changed. `upto` and `last` are the keys of its progress mark.
     pub(crate) fn describe_progress(&self, index: usize, upto: &[String], last: &[String]) -> Option<String> {
-        let parts = self.parts.as_ref().filter(|parts| [upto, last].iter().all(|key| key.len() == parts.key.len()))?;
-        let (table, shown) = (&parts.table, parts.shown.as_deref());
+        let chunks =
+            self.chunks.as_ref().filter(|chunks| [upto, last].iter().all(|key| key.len() == chunks.key.len()))?;
+        let (table, shown) = (&chunks.table, chunks.shown.as_deref());
         let done =
-            format!("Statement {index} has changed its rows of {table} where {}.", parts.range(shown, None, upto));
+            format!("Statement {index} has changed its rows of {table} where {}.", chunks.range(shown, None, upto));
         Some(match upto == last {
             true => format!("{done} It has yet to look for rows that clients have moved meanwhile."),
-            false => format!("{done} The rest of its rows meet: {}", parts.range(shown, Some(upto), last)),
+            false => format!("{done} The rest of its rows meet: {}", chunks.range(shown, Some(upto), last)),
         })
     }
 

@@ -272,8 +272,7 @@ impl Past<'_> {
             let first = sent(&replayed.replay.statement).filter(|_| finds_its_rows)?;
             let Sent { digest: id, database, settings, .. } = first.clone();
             let shares_settings = replayed.statements.iter().filter_map(sent).all(|it| it.settings == settings);
-            let fires_triggers = replayed.statements.iter().any(|number| history.fires_triggers(*number));
-            let fill = EarlierFill { id, database, settings, fires_triggers };
+            let fill = EarlierFill { id, database, settings, fires_triggers: false };
             shares_settings.then(|| LateWatch::of_fill(wanted.clone(), fill, analysis))
         };
         let mut replays = Vec::<LateWatch>::new();
@@ -324,8 +323,8 @@ fn table_with_known_name(analysis: &Analysis) -> Option<&TableName> {
 /// Where a fill writes a new column or table under a name that clients know, they may have been there first.
 fn overwritten_values_query(analysis: &Analysis) -> Option<String> {
     let table = table_with_known_name(analysis)?.quoted();
-    let parts = analysis.backfill.rows.as_ref()?.parts.as_ref().filter(|parts| parts.shown.is_none())?;
-    Some(format!("SELECT 1 FROM {table} WHERE NOT ({}) LIMIT 1", parts.only_where.as_ref()?))
+    let chunks = analysis.backfill.rows.as_ref()?.chunks.as_ref().filter(|chunks| chunks.shown.is_none())?;
+    Some(format!("SELECT 1 FROM {table} WHERE NOT ({}) LIMIT 1", chunks.only_where.as_ref()?))
 }
 
 /// The keys that an earlier statement has dropped, and that the last one adds again.

@@ -111,7 +111,7 @@ impl RunStatement {
             repeatable: statement.idempotence.repeatable,
             // Trigger DDL is always safe node by node: a trigger fires on the client's node, not where its rows are applied.
             rollable: statement.effect.kind.is_of_trigger() || can_run_by_rsu(statement, accepted),
-            divided: statement.rows().is_some_and(|rows| rows.parts.is_some() || rows.commits_itself()),
+            divided: statement.rows().is_some_and(|rows| rows.chunks.is_some() || rows.commits_itself()),
             name: name(statement),
         }
     }

@@ -79,6 +79,6 @@ pub(crate) use stored_program::statement::{ProcedureHead, ProgramStatement};
 pub use stored_program::tree::{Block, Program, ProgramStep, program};
 pub use table_name::TableName;
 pub(crate) use token_list::{
-    Parentheses, closing_paren_index, comma_separated, find_outside, find_word, text_of, up_to, word_separated,
+    Parentheses, called, closing_paren_index, comma_separated, find_outside, find_word, text_of, up_to, word_separated,
 };
 pub use version::ServerVersion;

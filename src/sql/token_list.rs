@@ -68,6 +68,11 @@ pub(crate) fn comma_separated(tokens: &[Token]) -> impl Iterator<Item = &[Token]
     tokens.split(move |token| parentheses.advance_is_top_level(*token) && token.is_punct(b','))
 }
 
+/// The names that stand before a parenthesis: the functions that a text calls, and keywords such as IN.
+pub(crate) fn called(tokens: &[Token]) -> impl Iterator<Item = Token> {
+    tokens.array_windows().filter(|[name, next]| name.is_name() && next.is_punct(b'(')).map(|[name, _]| *name)
+}
+
 /// The text from the first token to the last one; `None` without tokens.
 pub(crate) fn text_of<'t>(source: &'t str, tokens: &[Token]) -> Option<&'t str> {
     Some(tokens.first()?.span.to(tokens.last()?.span).of(source))

@@ -39,6 +39,7 @@ pub(super) fn migrate(plan: &mut Value) -> Result<(), Unreadable> {
     for statement in each(plan, "statements") {
         add_names(statement);
         add_reach(statement);
+        add_autocommit(statement);
         if format <= 8 {
             each(statement, "watches").filter_map(|watch| watch.get_mut("replay")).for_each(mark_own_records);
         }
@@ -104,6 +105,13 @@ fn add_reach(statement: &mut Value) {
         let may_rename = |clause: &Value| matches!(clause["op"].as_str(), Some("rename_table" | "rename" | "opaque"));
         let is_on_one_table = Kind::deserialize(&statement["kind"]).is_ok_and(|kind| kind.is_on_one_table());
         statement["reaches_others"] = json!(!is_on_one_table || items(&statement["operations"]).iter().any(may_rename));
+    }
+}
+
+/// Up to format 10, a transaction that began at its first row change stood for autocommit being off.
+fn add_autocommit(statement: &mut Value) {
+    if statement.pointer("/rows/transaction").is_some_and(|begun| *begun == statement["index"]) {
+        statement["rows"]["without_autocommit"] = json!(true);
     }
 }
 

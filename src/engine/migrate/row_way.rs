@@ -120,7 +120,7 @@ fn why_it_has_no_chunks(plan: &Plan, questions: &[Question], rows: Option<&RowWo
     }
     match rows {
         Some(RowWork { whole: Some(why), .. }) => Some(no_chunks(why)),
-        Some(RowWork { parts: Some(_), .. }) => None,
+        Some(RowWork { chunks: Some(_), .. }) => None,
         _ => Some(no_chunks("no key divides its rows")),
     }
 }

@@ -164,7 +164,7 @@ pub(super) async fn rule_out_copies(
 async fn count_ties(connector: &Connector, node: &Node, plan: &Plan, analyses: &mut [Analysis]) -> bool {
     let mut has_many = false;
     for table in plan.statements.iter().flat_map(|it| it.shadow_tables()).filter(|it| it.rows.keyless.is_some()) {
-        let key = Vec::from_iter(table.rows.parts.key.iter().map(|column| column.name.clone()));
+        let key = Vec::from_iter(table.rows.chunks.key.iter().map(|column| column.name.clone()));
         let steps = analyses.iter_mut().filter_map(|it| it.methods.alter_step.as_mut()?.as_mut().ok());
         let steps = Vec::from_iter(steps.filter(|step| step.table == table.table && !step.ties.contains_key(&key)));
         if steps.is_empty() {
@@ -172,7 +172,7 @@ async fn count_ties(connector: &Connector, node: &Node, plan: &Plan, analyses: &
         }
         // Without any answer the index stays, and the run checks it.
         let mut most: u64 = 0;
-        for sql in Keyless::largest_group_queries(&table.rows.parts) {
+        for sql in Keyless::largest_group_queries(&table.rows.chunks) {
             if let Ok(count) = connector
                 .observe(node, async |session| session.ask(&sql, BRIEF_CHECK_TIMEOUT).await?.scalar::<u64>())
                 .await

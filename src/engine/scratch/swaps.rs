@@ -204,7 +204,7 @@ impl Copies {
     }
 
     fn note_backfill(&mut self, setup: &SessionSetup, table: &ShadowTable) {
-        let (rows, bound) = (&table.rows, placeholder_bound(&table.rows.parts));
+        let (rows, bound) = (&table.rows, placeholder_bound(&table.rows.chunks));
         let range = rows.rows_to_copy(Some(&bound), &bound, &[]);
         let chunk = if rows.keyless.is_some() { rows.insert_missing(&range) } else { vec![rows.insert_all(&range)] };
         let why = "Copies the rows. Then checksums prove that both tables are equal.";

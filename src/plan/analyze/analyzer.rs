@@ -76,17 +76,17 @@ impl Analysis {
         } = protection;
         (self.backfill.watches, self.backfill.row_by_row) = (watches, row_by_row);
         let Some(rows) = &mut self.backfill.rows else { return };
-        if let Some(table) = undermined.filter(|_| rows.parts.is_some()) {
+        if let Some(table) = undermined.filter(|_| rows.chunks.is_some()) {
             self.backfill.whole = Some(format!("its own triggers or cascades change {table}, which it reads"));
-            rows.parts = None;
+            rows.chunks = None;
         }
-        if let Some(parts) = &mut rows.parts {
-            parts.only_where = unwritten.values().cloned().reduce(|all, next| format!("{all} AND {next}"));
+        if let Some(chunks) = &mut rows.chunks {
+            chunks.only_where = unwritten.values().cloned().reduce(|all, next| format!("{all} AND {next}"));
         }
-        rows.parts.iter_mut().for_each(|parts| parts.fails_alike &= !runs_trigger);
+        rows.chunks.iter_mut().for_each(|chunks| chunks.fails_alike &= !runs_trigger);
         rows.unwritten = if sets_several || runs_trigger { unwritten } else { Default::default() };
         rows.needs_fence = shape.is_none() && self.backfill.watches.iter().any(WantedWatch::is_for_chunks);
-        rows.own_isolation |= reads_other_rows && rows.parts.is_some() && !rows.locks_source;
+        rows.own_isolation |= reads_other_rows && rows.chunks.is_some() && !rows.locks_source;
         rows.archives = shape == Some(OnlineShape::Archiving);
         rows.fills_new_columns = shape == Some(OnlineShape::NewColumns);
         rows.sweep = shape.and_then(|shape| shape.sweep(&self.source.sql, self.dialect));
@@ -541,9 +541,10 @@ impl<'c> StatementAnalyzer<'c> {
             |change: &Change| change.verb.inserts() && !change.lists && change.changed.iter().any(has_parents);
         analysis.backfill.rows = Some(RowWork {
             locks_source: change.as_ref().is_some_and(copies_children),
-            parts: divided.and_then(Result::ok),
+            chunks: divided.and_then(Result::ok),
             needs_session,
             transaction: self.transactions.of_statement,
+            without_autocommit: self.transactions.of_statement.is_some() && self.session.autocommit.is_off,
             own_isolation: self.session.sets_isolation,
             routine,
             ..RowWork::default()

@@ -111,15 +111,18 @@ fn calls_found_rows(text: &str, dialect: Dialect) -> bool {
     const NAME: &str = "FOUND_ROWS";
     // Most statements end here, without their tokens.
     text.as_bytes().windows(NAME.len()).any(|word| word.eq_ignore_ascii_case(NAME.as_bytes()))
-        && sql::tokens(text, dialect)
-            .array_windows()
-            .any(|[name, next]| name.is_word(text, NAME) && next.is_punct(b'('))
+        && sql::called(&sql::tokens(text, dialect)).any(|name| name.is_word(text, NAME))
 }
 
-/// Whether a run sends this query. A named lock is left out: it would hold on one node only, and hold up that node's drain.
+/// Whether a run sends this query. A named lock is left out: it would hold on one node only, and hold up that node's drain. So is a
+/// SHOW of the last statement's warnings, which would be those of a statement of the run's own.
 pub(super) fn is_sent_query(kind: Kind, text: &str, dialect: Dialect) -> bool {
-    const LOCKS: &[&str] = &["GET_LOCK", "RELEASE_LOCK", "RELEASE_ALL_LOCKS"];
-    matches!(kind, Kind::Query | Kind::Do) && !sql::tokens(text, dialect).iter().any(|it| it.is_any(text, LOCKS))
+    let left_out: &[&str] = match kind {
+        Kind::Query | Kind::Do => &["GET_LOCK", "RELEASE_LOCK", "RELEASE_ALL_LOCKS"],
+        Kind::Show => &["WARNINGS", "ERRORS"],
+        _ => return false,
+    };
+    !sql::tokens(text, dialect).iter().any(|it| it.is_any(text, left_out))
 }
 
 fn transaction_role(text: &str) -> StatementRole {
@@ -208,17 +211,6 @@ fn refuse_side_effect(text: &str, dialect: Dialect) -> Option<Reason> {
 /// Why the values of a SET are refused: they cannot be evaluated again in each session, or would make the server parse statements
 /// differently from the plan.
 fn refuse_set_values(assignments: &[Assignment], text: &str, dialect: Dialect) -> Option<Reason> {
-    let is_wide = |one: &&Assignment| {
-        let value = one.value.of(text).to_ascii_lowercase();
-        matches!(one.name.as_str(), "character_set_connection" | "collation_connection")
-            && ["ucs2", "utf16", "utf32"].iter().any(|charset| value.contains(charset))
-    };
-    if let Some(one) = assignments.iter().find(is_wide) {
-        return Some(setting_refused(format!(
-            "Under this {} the server cannot read the run's own statements. Write CONVERT(.. USING ..) instead.",
-            one.name
-        )));
-    }
     let charset =
         assignments.iter().filter(|one| matches!(one.name.as_str(), "names" | "character_set_client" | "sql_mode"));
     for one in charset {

@@ -6,7 +6,7 @@ use crate::ddl::model::Catalog;
 use crate::dml::{SessionUse, Verb};
 use crate::plan::Analysis;
 use crate::plan::watch::replay::RowChange;
-use crate::sql::{Dialect, tokens};
+use crate::sql::{Dialect, called, tokens};
 use crate::usage::{Reading, uses};
 
 /// Whether a query cannot fail by the rows that it finds. One that can may be a check, which must come before the DELETE.
@@ -14,11 +14,10 @@ fn only_reports(sql: &str, dialect: Dialect) -> bool {
     const AGGREGATES: &[&str] = &["AVG", "COUNT", "MAX", "MIN", "SUM"];
     let all = tokens(sql, dialect);
     let count = |words: &[&str]| all.iter().filter(|token| token.is_any(sql, words)).count();
-    let mut called = all.array_windows().filter(|[name, next]| name.is_name() && next.is_punct(b'('));
     let gives_one_row = count(&["FROM"]) == 0 || count(AGGREGATES) > 0 && count(&["GROUP"]) == 0;
     count(&["SELECT"]) == 1
-        && called
-            .all(|[name, _]| name.is_any(sql, AGGREGATES) || name.is_any(sql, &["CONCAT", "IN", "NOW", "ROW_COUNT"]))
+        && called(&all)
+            .all(|name| name.is_any(sql, AGGREGATES) || name.is_any(sql, &["CONCAT", "IN", "NOW", "ROW_COUNT"]))
         && (gives_one_row || count(&["INTO"]) == 0)
 }
 

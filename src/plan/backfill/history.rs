@@ -171,19 +171,19 @@ impl RowHistory {
         self.written.extend(named.iter().map(|name| (lower(name), name.clone())));
         let mut new = self.row_change(analysis, change, catalog);
         new.archives = self.archiving_insert((analysis, &new), queries, catalog);
-        let parts = analysis.backfill.rows.as_ref().and_then(|rows| rows.parts.as_ref());
+        let chunks = analysis.backfill.rows.as_ref().and_then(|rows| rows.chunks.as_ref());
         let is_read = |name: &&TableName| {
             let is_changed = new.footprint.side_effects.iter().any(|(table, _)| *table == lower(name));
-            let is_own = parts.is_some_and(|parts| parts.own_children.contains(name)) && !new.footprint.runs_trigger;
+            let is_own = chunks.is_some_and(|chunks| chunks.own_children.contains(name)) && !new.footprint.runs_trigger;
             is_changed && !is_own && !new.tables.contains(&lower(name))
         };
         let undermined = named.iter().find(is_read).cloned();
-        let parts = parts.filter(|_| undermined.is_none());
+        let chunks = chunks.filter(|_| undermined.is_none());
         let unwritten =
-            parts.map(|it| self.unfilled.unwritten_conditions(&new, it.shown.as_deref())).unwrap_or_default();
+            chunks.map(|it| self.unfilled.unwritten_conditions(&new, it.shown.as_deref())).unwrap_or_default();
         let first_move =
             new.moved.as_ref().filter(|moved| moved.is_first && moved.has_one_copy && !new.footprint.runs_trigger);
-        let uncopied = parts.zip(first_move).map(|(parts, moved)| parts.is_not_among(&moved.copies));
+        let uncopied = chunks.zip(first_move).map(|(chunks, moved)| chunks.is_not_among(&moved.copies));
 
         let removed = self.overwritten_by(&new, catalog);
         self.note_exposures(&removed, Some(&new));
@@ -193,10 +193,10 @@ impl RowHistory {
         watches.extend(self.fences_for_reliance(&new));
         let only_where_null = new.backfill.as_ref().and_then(Backfill::only_where_null);
         let is_told_apart = |column: &str| unwritten.contains_key(column) || only_where_null == Some(column);
-        watches.extend(parts.and_then(|_| self.fence_for_new_values(&new, is_told_apart)));
+        watches.extend(chunks.and_then(|_| self.fence_for_new_values(&new, is_told_apart)));
         let changed = new.tables.first().map(|table| self.as_written(table));
         let table = changed.as_ref().and_then(|it| catalog.table(Some(&it.database), &it.table).table());
-        let table = table.filter(|_| parts.is_some());
+        let table = table.filter(|_| chunks.is_some());
         let mut protection = Protection {
             sets_several: new.sets.len() > 1,
             trial: table.map(|table| self.trial_of(analysis, &new, table, catalog)).unwrap_or_default(),
@@ -212,8 +212,8 @@ impl RowHistory {
         };
         self.unfilled.follow(&new);
         self.push(new);
-        if let Some(parts) = parts.filter(|_| table.is_some()) {
-            let (shape, watches) = self.online_shape(analysis, parts);
+        if let Some(chunks) = chunks.filter(|_| table.is_some()) {
+            let (shape, watches) = self.online_shape(analysis, chunks);
             protection.row_by_row = self.row_by_row(&watches).filter(|_| shape.is_none());
             protection.watches.extend(watches);
             protection.shape = shape;
@@ -277,10 +277,10 @@ impl RowHistory {
         let parents = |(table, name): (&Arc<Table>, _)| {
             table.foreign_keys.iter().map(|key| lower(&parent_of(name, key))).collect()
         };
-        let is_chunkable = rows.is_some_and(|rows| rows.parts.is_some());
+        let is_chunkable = rows.is_some_and(|rows| rows.chunks.is_some());
         let is_selected_in_one_table =
             |change: &Change| is_chunkable && change.named.len() == 1 + usize::from(change.verb.inserts());
-        let key = |parts: &Chunks| parts.key.iter().map(|column| column.name.to_lowercase()).collect();
+        let key = |chunks: &Chunks| chunks.key.iter().map(|column| column.name.to_lowercase()).collect();
         RowChange {
             statement: analysis.index,
             verb: change.map(|change| change.verb),
@@ -300,7 +300,7 @@ impl RowHistory {
             listed,
             parents: own.zip(changed.first()).map(parents).unwrap_or_default(),
             transaction: rows.and_then(|rows| rows.transaction),
-            walked: rows.and_then(|rows| rows.parts.as_ref()).map(|parts| (lower(&parts.table), key(parts))),
+            walked: rows.and_then(|rows| rows.chunks.as_ref()).map(|chunks| (lower(&chunks.table), key(chunks))),
             selection: change.filter(|it| is_selected_in_one_table(it)).and_then(|_| Selection::of(sql, dialect)),
             condition: change
                 .filter(|it| it.verb != Verb::Update && is_chunkable)
@@ -452,13 +452,11 @@ impl RowHistory {
             let watched = Writes { insert: Some(is_null.clone()), update: Some(is_null.clone()), delete: None };
             // A row that the backfill has yet to fill may be updated in its other columns.
             let becomes_null = format!("{is_null} AND OLD.{} IS NOT NULL", quote_name(&place.1));
-            let (from, fenced, replay) = match plan_null_replay(&self.changes, &self.added, place) {
+            // A client may copy a filled row without its value, and the replay would fire the fill's triggers for it again.
+            let fires_none = |it: &CatchUp| !it.statements.iter().any(|number| self.fires_triggers(*number));
+            let (from, fenced, replay) = match plan_null_replay(&self.changes, &self.added, place).filter(fires_none) {
                 Some(CatchUp { from, replay, statements, client_values, .. }) => {
-                    // A row that a client deletes and inserts again would fire the backfill's triggers a second time.
-                    let delete = statements.iter().any(|it| self.fires_triggers(*it)).then(|| "TRUE".to_owned());
-                    let replayed =
-                        Replayed { replay, statements, watched: Writes { delete, ..watched.clone() }, client_values };
-                    (from, watched, Some(replayed))
+                    (from, watched.clone(), Some(Replayed { replay, statements, watched, client_values }))
                 }
                 None => (first, Writes { update: Some(becomes_null), ..watched }, None),
             };

@@ -6,7 +6,7 @@
 //! | shape | why |
 //! |---|---|
 //! | a fill of columns that the migration has added | no client has used their names, and a fence holds the primary key |
-//! | a DELETE, or `SET c = .. WHERE c IS NULL` | it leaves no value that differs from a client's, and last passes find the rows that have moved |
+//! | a DELETE, or `SET c = .. WHERE c IS NULL` that fires no trigger | it leaves no value that differs from a client's, and last passes find the rows that have moved |
 //! | an INSERT .. SELECT into a new table that can be replayed | the replay makes it a picture of one instant |
 //! | an INSERT .. SELECT, and then a DELETE of the same rows | each chunk does both in one transaction |
 
@@ -36,7 +36,8 @@ impl RowHistory {
             Some(Verb::Update)
                 if let Some(stores) =
                     null_fill_condition(&analysis.source.sql, analysis.dialect, chunks.shown.as_deref())
-                    // If a trigger kept a row NULL, the last passes would change that row again.
+                    // The last passes would fire a trigger again, for a row that it keeps NULL or that a client has copied.
+                    && !change.footprint.runs_trigger
                     && !change.written_columns().any(|place| change.implied.contains(&place))
                     && let Some(shape) = OnlineShape::of_null_fill(stores, analysis.dialect) =>
             {

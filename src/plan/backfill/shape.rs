@@ -1,6 +1,6 @@
 //! The shapes of row changes whose chunks need no fence. `online.rs` finds them.
 
-use crate::sql::{Dialect, Function, tokens};
+use crate::sql::{Dialect, Function, called, tokens};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum OnlineShape {
@@ -14,9 +14,7 @@ pub(crate) enum OnlineShape {
 
 /// The names of the functions that a text calls.
 fn calls(sql: &str, dialect: Dialect) -> Vec<String> {
-    let all = tokens(sql, dialect);
-    let called = all.array_windows().filter(|[name, next]| name.is_name() && next.is_punct(b'('));
-    called.map(|[name, _]| name.text(sql).to_ascii_lowercase()).collect()
+    called(&tokens(sql, dialect)).map(|name| name.text(sql).to_ascii_lowercase()).collect()
 }
 
 /// How often a text draws by lot.

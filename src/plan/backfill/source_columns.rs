@@ -118,7 +118,7 @@ impl RowHistory {
         replay.why_not_recomputable(dialect).is_none().then_some(replay)
     }
 
-    pub(in crate::plan) fn fires_triggers(&self, statement: usize) -> bool {
+    pub(super) fn fires_triggers(&self, statement: usize) -> bool {
         self.changes.iter().any(|change| change.statement == statement && change.footprint.runs_trigger)
     }
 

@@ -7,8 +7,8 @@ use crate::ddl::Reason;
 use crate::ddl::ast::{Body, Kind, Statement};
 use crate::ddl::model::{BaseType, Catalog, Column};
 use crate::dml::{
-    Change, Chunks, MatchedRows, Name, READS_ITSELF, Verb, change, check_own_reads, grouped_joins,
-    inserts_missing_rows, parts, reads_of_own_children,
+    Change, Chunks, MatchedRows, Name, READS_ITSELF, Verb, change, check_own_reads, chunks, grouped_joins,
+    inserts_missing_rows, reads_of_own_children,
 };
 use crate::plan::facts::TableName;
 use crate::plan::{Analysis, Level, Need, Right, StatementRole, When};
@@ -20,7 +20,7 @@ use crate::sql::{Dialect, tokens};
 pub(crate) struct Transactions {
     /// The transaction of the last statement, if that is a row change within one.
     pub(crate) of_statement: Option<usize>,
-    /// The statement number of the open BEGIN. While `autocommit` is off, that of the transaction's first row change.
+    /// The statement number of the open BEGIN. While `autocommit` is off, that of the transaction's first query or row change.
     begun: Option<usize>,
     /// `autocommit` is off.
     manual: bool,
@@ -74,6 +74,8 @@ impl Transactions {
                 self.temporary
                     .retain(|name| kind != Kind::DropTable || tree.objects.iter().all(|it| it.name.value != *name));
             }
+            // A query may lock the rows that a later statement changes.
+            (_, Kind::Query | Kind::Do) if self.manual => self.begun = self.begun.or(Some(index)),
             (_, Kind::UnlockTables) if !self.has_locks => {}
             (_, kind @ (Kind::LockTables | Kind::UnlockTables)) => {
                 self.end();
@@ -174,7 +176,7 @@ pub(crate) fn plan_chunks(
         reads_itself: change.reads_its_own(database),
         grouped,
         own_children,
-        ..parts(change, text, dialect, name, by)?
+        ..chunks(change, text, dialect, name, by)?
     })
 }
 
@@ -239,7 +241,7 @@ pub(crate) fn assign_transactions(analyses: &mut [Analysis]) {
         let (mut unit, mut last_open) = (0, None);
         for analysis in session {
             let Some(rows) = &mut analysis.backfill.rows else { continue };
-            let open = rows.transaction;
+            let (open, without_autocommit) = (rows.transaction, rows.without_autocommit);
             let goes_on = rows.archives && unit > 0 || open.is_some() && open == last_open;
             if !goes_on {
                 unit = analysis.index;
@@ -247,9 +249,9 @@ pub(crate) fn assign_transactions(analyses: &mut [Analysis]) {
             (rows.unit, last_open) = (unit, open);
             // No chunks inside the user's own transaction: each chunk commits by itself.
             if open.is_some() {
-                rows.parts = None;
+                rows.chunks = None;
             }
-            if open == Some(unit) {
+            if without_autocommit {
                 analysis.backfill.whole.get_or_insert_with(|| "autocommit is off".to_owned());
             }
         }

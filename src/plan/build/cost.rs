@@ -27,7 +27,7 @@ pub(super) fn estimate_row_change(
     let is_chunked = decision.reasons.iter().any(|reason| reason.is(ReasonCode::InChunks));
     let is_tried = |work: &RowWork| {
         let may_be_tried = work.trial == Trial::Complete || !work.archives && !analysis.has_triggers(situation.sizes);
-        may_be_tried && work.parts.as_ref().is_some_and(|parts| !parts.fails_alike)
+        may_be_tried && work.chunks.as_ref().is_some_and(|chunks| !chunks.fails_alike)
     };
     let has_trial = is_chunked && work.as_ref().is_some_and(is_tried);
     let is_one_write_set = !is_chunked && work.as_ref().is_some_and(|work| work.routine.is_none());

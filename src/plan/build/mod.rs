@@ -231,8 +231,8 @@ fn reasons(
     if analysis.backfill.seeds_ids {
         reasons.push(auto_increment_step_reason());
     }
-    if let (Method::Rows, Some(RowWork { parts: Some(parts), .. })) = (decision.method, &analysis.backfill.rows) {
-        reasons.extend(parts.only_where.as_deref().map(skips_written_rows));
+    if let (Method::Rows, Some(RowWork { chunks: Some(chunks), .. })) = (decision.method, &analysis.backfill.rows) {
+        reasons.extend(chunks.only_where.as_deref().map(skips_written_rows));
     }
     if destroys.is_empty() {
         reasons.extend(deletes.map(Deletion::reason));

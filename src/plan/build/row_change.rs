@@ -30,13 +30,14 @@ pub(super) fn decide_row_change(analysis: &Analysis, size: Size, situation: &Sit
             "It could not be read here, and the server does not say how many rows it changes. Write it in another way.";
         return decision(Method::Refuse, ReasonCode::RowsUnread, text);
     }
-    let parts = analysis.backfill.rows.as_ref().and_then(|rows| rows.parts.as_ref());
+    let chunks = analysis.backfill.rows.as_ref().and_then(|rows| rows.chunks.as_ref());
     // Chunking by a small table does not bound a join with a large one: a few of its rows may match all rows of the other.
     let rows_of = |table: &TableName| situation.sizes.get(table).and_then(|facts| facts.rows).unwrap_or(0);
     let others = analysis.data.weighs.iter().flatten().map(rows_of).max().unwrap_or(0);
-    let lopsided = parts.is_some_and(|parts| others > MAX_ROWS_PER_TRANSACTION && rows_of(&parts.table) < others / 4);
-    let is_undermined = parts.is_some_and(|parts| parts.reads_itself) && analysis.has_triggers(situation.sizes);
-    let divided = parts.is_some() && analysis.backfill.whole.is_none() && !lopsided && !is_undermined;
+    let lopsided =
+        chunks.is_some_and(|chunks| others > MAX_ROWS_PER_TRANSACTION && rows_of(&chunks.table) < others / 4);
+    let is_undermined = chunks.is_some_and(|chunks| chunks.reads_itself) && analysis.has_triggers(situation.sizes);
+    let divided = chunks.is_some() && analysis.backfill.whole.is_none() && !lopsided && !is_undermined;
     if let Some(rows) = analysis.backfill.deletes.as_ref().and_then(|deletion| deletion.min_cascaded_rows(divided))
         && rows > MAX_ROWS_PER_TRANSACTION
         && !situation.allows(Risk::LargeWriteSet, &subject)

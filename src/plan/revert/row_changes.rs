@@ -15,7 +15,7 @@ pub(super) fn is_dropped_anyway(statement: &PlannedStatement, earlier: &[&Planne
     if work.runs_programs || may_cascade || tables.is_empty() {
         return false;
     }
-    let stamps = work.parts.as_ref().is_some_and(|parts| parts.stamps);
+    let stamps = work.chunks.as_ref().is_some_and(|chunks| chunks.stamps);
     let assigned = match change.divisible {
         Ok(divisible) if change.verb == Verb::Update && !stamps => Some(divisible.sets),
         _ => None,

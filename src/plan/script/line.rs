@@ -49,8 +49,8 @@ impl ScriptLine {
 pub(crate) const CHUNK_BOUNDS_NOTE: &str = "The bounds of each chunk. One chunk is shown.";
 
 /// What stands for the bound of a chunk.
-pub(crate) fn placeholder_bound(parts: &Chunks) -> Vec<String> {
-    vec!["?".to_owned(); parts.key.len()]
+pub(crate) fn placeholder_bound(chunks: &Chunks) -> Vec<String> {
+    vec!["?".to_owned(); chunks.key.len()]
 }
 
 /// The default database that a request of this program's leaves, if it names one.

@@ -82,7 +82,7 @@ impl Script<'_> {
         }
         let ending = || statements.iter().flat_map(|it| &it.watches);
         for update in ending().filter_map(|watch| watch.replay.as_ref()).flat_map(|replay| &replay.updates) {
-            let sql = update.parts.statement_on(&update.sql, &[placeholder_bound(&update.parts)]);
+            let sql = update.chunks.statement_on(&update.sql, &[placeholder_bound(&update.chunks)]);
             let line = ScriptLine::new(Route::Rows, "Repeats a backfill on the rows that clients have written.", &sql);
             self.lines.push(line.with_run_time_note("Their keys, if there are any."));
         }
@@ -159,8 +159,8 @@ impl Script<'_> {
             PassStep::Unguard => self.unguard(pass),
             PassStep::ChangeRows(statement) => {
                 let line = self.begin_statement(statement, Route::Rows);
-                self.lines.push(match statement.rows().and_then(|rows| rows.parts.as_ref()) {
-                    Some(parts) => chunk(line, parts).with_run_time_note(ROW_CHUNKS_NOTE),
+                self.lines.push(match statement.rows().and_then(|rows| rows.chunks.as_ref()) {
+                    Some(chunks) => chunk(line, chunks).with_run_time_note(ROW_CHUNKS_NOTE),
                     None => line,
                 });
             }
@@ -363,9 +363,9 @@ fn type_conversions_line(why: &str, value: &str) -> ScriptLine {
     ScriptLine::new(Route::Local, why, &format!("SET GLOBAL slave_type_conversions = {value}"))
 }
 
-fn chunk(line: ScriptLine, parts: &Chunks) -> ScriptLine {
-    let bound = placeholder_bound(parts);
-    ScriptLine { sql: parts.statement(&line.sql, Some(&bound), &bound), ..line }.with_run_time_note(CHUNK_BOUNDS_NOTE)
+fn chunk(line: ScriptLine, chunks: &Chunks) -> ScriptLine {
+    let bound = placeholder_bound(chunks);
+    ScriptLine { sql: chunks.statement(&line.sql, Some(&bound), &bound), ..line }.with_run_time_note(CHUNK_BOUNDS_NOTE)
 }
 
 fn origin(statement: &PlannedStatement) -> String {

@@ -111,9 +111,9 @@ impl Keyless {
     }
 
     /// The row check for values of the index that too many rows of a range share.
-    pub(super) fn too_many_ties_check(parts: &Chunks, range: &str) -> LateCheck {
-        let key = Vec::from_iter(parts.key.iter().map(|column| quote_name(&column.name))).join(", ");
-        let table = parts.table.quoted();
+    pub(super) fn too_many_ties_check(chunks: &Chunks, range: &str) -> LateCheck {
+        let key = Vec::from_iter(chunks.key.iter().map(|column| quote_name(&column.name))).join(", ");
+        let table = chunks.table.quoted();
         LateCheck {
             what: format!(
                 "values of ({key}) in over {MOST_TIES} rows each (without a unique key the copy needs an index that \
@@ -128,10 +128,10 @@ impl Keyless {
     }
 
     /// The queries for the most rows that share a value of the index: in all of it, and in its beginning.
-    pub(crate) fn largest_group_queries(parts: &Chunks) -> [String; 2] {
-        let key = Vec::from_iter(parts.key.iter().map(|column| quote_name(&column.name))).join(", ");
-        let table = parts.table.quoted();
-        let sample = format!("(SELECT {key} FROM {table} ORDER BY {} LIMIT {}) AS s", parts.order(), 20 * MOST_TIES);
+    pub(crate) fn largest_group_queries(chunks: &Chunks) -> [String; 2] {
+        let key = Vec::from_iter(chunks.key.iter().map(|column| quote_name(&column.name))).join(", ");
+        let table = chunks.table.quoted();
+        let sample = format!("(SELECT {key} FROM {table} ORDER BY {} LIMIT {}) AS s", chunks.order(), 20 * MOST_TIES);
         [table, sample].map(|rows| {
             format!("SELECT COUNT(*) FROM {rows} GROUP BY {key} HAVING COUNT(*) > {FEW_TIES} ORDER BY 1 DESC LIMIT 1")
         })

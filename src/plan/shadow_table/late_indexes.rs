@@ -43,7 +43,7 @@ impl LateIndexes {
                 needed.extend(key.link.columns.first());
             }
         }
-        let key_columns = table.rows.parts.key.iter().filter_map(|it| values.before.column(&it.name));
+        let key_columns = table.rows.chunks.key.iter().filter_map(|it| values.before.column(&it.name));
         let row_key = RowKey::of_columns(&Vec::from_iter(key_columns.map(|column| column.id)), values, true)?.new_index;
         let can_wait = |key: &Key| {
             let columns = Vec::from_iter(key.parts.iter().filter_map(|part| after.column_by_id(part.column)));

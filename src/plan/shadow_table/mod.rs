@@ -157,7 +157,7 @@ impl ShadowTable {
     /// The shadow table's key, if its ranges hold the same rows as those of the table.
     pub(crate) fn shadow_key(&self) -> Option<Chunks> {
         let key = self.rows.proof.as_ref()?.shadow_key.clone()?;
-        Some(Chunks { table: self.shadow(), key, ..self.rows.parts.clone() })
+        Some(Chunks { table: self.shadow(), key, ..self.rows.chunks.clone() })
     }
 
     /// The foreign keys of the table to itself that the shadow table gets when it is full.

@@ -21,8 +21,8 @@ pub struct RangeProof {
 impl RangeProof {
     /// The query for one range. It returns the shadow table's rows in it, or NULL where it sorts otherwise, and then the sums.
     pub(crate) fn query(&self, table: &ShadowTable, after: Option<&[String]>, end: Option<&[String]>) -> String {
-        let parts = &table.rows.parts;
-        let range = parts.open_range(parts.shown.as_deref(), after, end);
+        let chunks = &table.rows.chunks;
+        let range = chunks.open_range(chunks.shown.as_deref(), after, end);
         if let Some(keyless) = &table.rows.keyless {
             return keyless.proof(&range);
         }
@@ -43,8 +43,8 @@ impl RangeProof {
         after: Option<&[String]>,
         end: Option<&[String]>,
     ) -> String {
-        let parts = &table.rows.parts;
-        let range = parts.open_range(parts.shown.as_deref(), after, end);
+        let chunks = &table.rows.chunks;
+        let range = chunks.open_range(chunks.shown.as_deref(), after, end);
         let literals = key.trigger_key_literals_sql(&format!("{}.", quote_name(&key.table.table)));
         // Each sum of a single equal row is 1.
         format!(

@@ -24,7 +24,8 @@ pub struct RowCopy {
     pub mirrors: Vec<Mirror>,
     /// The INSERT .. SELECT of the rows that the shadow table lacks.
     pub backfill: String,
-    pub parts: Chunks,
+    #[serde(rename = "parts")]
+    pub chunks: Chunks,
     /// The SELECT that locks a chunk's source rows before they are copied, as the SQL before and after the key range.
     pub lock: (String, String),
     /// Row checks for values that only ALTER TABLE is known to convert. They run before the backfill, and before the swap.
@@ -38,7 +39,7 @@ pub struct RowCopy {
     /// How both tables are compared one key range at a time. Only a stored plan can lack it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proof: Option<RangeProof>,
-    /// How rows are copied and compared instead, where `parts` has no unique key.
+    /// How rows are copied and compared instead, where `chunks` has no unique key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keyless: Option<Keyless>,
 }
@@ -122,7 +123,7 @@ impl RowCopy {
                  optimizer_switch = 'exists_to_in=off'{unchecked}"
             ),
             mirrors: ["INSERT", "UPDATE", "DELETE"].into_iter().zip(mirrors).map(|it| Mirror::of(tag, it)).collect(),
-            parts: Chunks {
+            chunks: Chunks {
                 table: table.clone(),
                 shown: Some(SOURCE_ALIAS.to_owned()),
                 key: sql.key.chunks_by.clone(),
@@ -150,16 +151,16 @@ impl RowCopy {
 
     /// The backfill without its WHERE.
     pub(crate) fn insert(&self) -> &str {
-        self.backfill[..self.parts.condition.0].trim_end_matches(" WHERE ")
+        self.backfill[..self.chunks.condition.0].trim_end_matches(" WHERE ")
     }
 
     /// The condition for a chunk's rows: those of a range, except the ones that are `mirrored` already.
     pub(crate) fn rows_to_copy(&self, after: Option<&[String]>, end: &[String], mirrored: &[Vec<String>]) -> String {
-        let range = self.parts.range(Some(SOURCE_ALIAS), after, end);
+        let range = self.chunks.range(Some(SOURCE_ALIAS), after, end);
         if mirrored.is_empty() {
             range
         } else {
-            format!("{range} AND {}", self.parts.none_of(Some(SOURCE_ALIAS), mirrored))
+            format!("{range} AND {}", self.chunks.none_of(Some(SOURCE_ALIAS), mirrored))
         }
     }
 
@@ -174,11 +175,11 @@ impl RowCopy {
             return keyless.insert_missing(condition);
         }
         let (query, mode) = &self.lock;
-        vec![format!("{query} {condition} {mode}"), narrowed(&self.backfill, self.parts.condition, condition)]
+        vec![format!("{query} {condition} {mode}"), narrowed(&self.backfill, self.chunks.condition, condition)]
     }
 
     /// Where the key is not unique: the row check that it tells the rows of a range apart well enough.
     pub(crate) fn too_many_ties_check(&self, range: &str) -> Option<LateCheck> {
-        self.keyless.is_some().then(|| Keyless::too_many_ties_check(&self.parts, range))
+        self.keyless.is_some().then(|| Keyless::too_many_ties_check(&self.chunks, range))
     }
 }

@@ -89,7 +89,7 @@ fn a_backfill_spares_what_clients_wrote_where_the_first_value_is_exact() {
     ] {
         let update = last(&format!("ALTER TABLE t ADD n {column}; {between} UPDATE t SET n = a"));
         assert_eq!(
-            update.rows().unwrap().parts.as_ref().unwrap().only_where.as_deref(),
+            update.rows().unwrap().chunks.as_ref().unwrap().only_where.as_deref(),
             condition,
             "{column}; {between}"
         );

@@ -63,7 +63,7 @@ pub struct EarlierFill {
     /// The default database, and the SETs that give a session the settings of the tool's.
     pub database: Option<String>,
     pub settings: Vec<String>,
-    /// It fires triggers, whose effects a row would get twice if a client has cleared its value.
+    /// It fires triggers, whose effects a row would get twice if a client has cleared its value. Only stored plans replay such a fill.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub fires_triggers: bool,
 }
@@ -116,7 +116,8 @@ pub struct ReplayedColumn {
 pub struct ReplayedUpdate {
     pub sql: String,
     /// The primary key, and the position in `sql` at which a condition on it is inserted.
-    pub parts: Chunks,
+    #[serde(rename = "parts")]
+    pub chunks: Chunks,
 }
 
 /// A question that a statement raises if clients write to a table.

@@ -78,10 +78,10 @@ impl LateWatch {
 
     /// The watch for a plan. The tool's statement may have become several there, and the first that needs it ends it.
     pub(super) fn wanted_in(&self, analyses: &[Analysis]) -> Option<WantedWatch> {
-        let mut parts = analyses.iter().filter(|analysis| analysis.is_valid_change()).peekable();
-        let first = parts.peek()?.index;
+        let mut chunks = analyses.iter().filter(|analysis| analysis.is_valid_change()).peekable();
+        let first = chunks.peek()?.index;
         let is_watched = |column: &Column| self.columns.iter().any(|name| same_name(name, &column.name));
-        let until = parts.find(|part| changed_columns(part).any(is_watched)).map_or(first, |part| part.index);
+        let until = chunks.find(|part| changed_columns(part).any(is_watched)).map_or(first, |part| part.index);
         Some(WantedWatch { from: first, until, ..self.wanted.clone() })
     }
 }

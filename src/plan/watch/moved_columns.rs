@@ -34,21 +34,21 @@ impl ColumnMove {
         into: &TableName,
         catalog: &Catalog,
     ) -> Option<Self> {
-        let parts = analysis.backfill.rows.as_ref().filter(|rows| !rows.needs_session)?.parts.as_ref()?;
-        if !change.verb.inserts() || change.named.len() != 2 || parts.in_order || parts.reads_itself {
+        let chunks = analysis.backfill.rows.as_ref().filter(|rows| !rows.needs_session)?.chunks.as_ref()?;
+        if !change.verb.inserts() || change.named.len() != 2 || chunks.in_order || chunks.reads_itself {
             return None;
         }
         let known = |name: &TableName| catalog.table(Some(&name.database), &name.table).table();
-        let (source, target, sql) = (known(&parts.table)?, known(into)?, &analysis.source.sql);
+        let (source, target, sql) = (known(&chunks.table)?, known(into)?, &analysis.source.sql);
         let (mut key, mut ids) = (Vec::new(), Vec::new());
-        for column in &parts.key {
+        for column in &chunks.key {
             let copy = copy_of(&column.name, (sql, analysis.dialect), source, target)?;
             key.push(KeyColumn { name: copy.name.clone(), ..column.clone() });
             ids.push(copy.id);
         }
         (!source.incomplete && can_replace_rows(target, &ids)).then(|| Self {
-            insert: ReplayedUpdate { sql: sql.clone(), parts: parts.clone() },
-            copies: Chunks { table: into.clone(), key, shown: None, condition: (0, 0), ..parts.clone() },
+            insert: ReplayedUpdate { sql: sql.clone(), chunks: chunks.clone() },
+            copies: Chunks { table: into.clone(), key, shown: None, condition: (0, 0), ..chunks.clone() },
             is_first: false,
             has_one_copy: target
                 .keys

@@ -112,13 +112,13 @@ pub(in crate::plan) struct Backfill {
 
 impl Backfill {
     pub(in crate::plan) fn of(analysis: &Analysis, shape: UpdateShape, table: &Table) -> Option<Self> {
-        let parts = analysis.backfill.rows.as_ref().filter(|rows| !rows.needs_session)?.parts.clone();
+        let chunks = analysis.backfill.rows.as_ref().filter(|rows| !rows.needs_session)?.chunks.clone();
         // With a self-join, a client's write changes the result for other rows than its own.
-        let parts = parts.filter(|parts| !parts.reads_itself)?;
+        let chunks = chunks.filter(|chunks| !chunks.reads_itself)?;
         let sql = &analysis.source.sql;
         Some(Self {
             uses_defaults: tokens(sql, analysis.dialect).iter().any(|token| token.is_word(sql, "DEFAULT")),
-            update: ReplayedUpdate { sql: sql.clone(), parts },
+            update: ReplayedUpdate { sql: sql.clone(), chunks },
             shape,
             session: (analysis.source.session.clone(), analysis.source.database.clone()),
             columns: table.columns.iter().map(|column| (column.name.to_lowercase(), column.on_update_now)).collect(),
@@ -127,7 +127,7 @@ impl Backfill {
 
     /// The primary key columns by which a replay finds rows, in lower case.
     pub(in crate::plan) fn keys(&self) -> impl Iterator<Item = String> {
-        self.update.parts.key.iter().map(|column| column.name.to_lowercase())
+        self.update.chunks.key.iter().map(|column| column.name.to_lowercase())
     }
 
     /// The column `c`, where the whole condition is `c IS NULL`.
@@ -137,9 +137,9 @@ impl Backfill {
 
     /// The UPDATE without its condition.
     fn on_every_row(&self) -> ReplayedUpdate {
-        let (from, _) = self.update.parts.condition;
+        let (from, _) = self.update.chunks.condition;
         let sql = format!("{} TRUE", &self.update.sql[..from]);
-        ReplayedUpdate { parts: Chunks { condition: (from, sql.len()), ..self.update.parts.clone() }, sql }
+        ReplayedUpdate { chunks: Chunks { condition: (from, sql.len()), ..self.update.chunks.clone() }, sql }
     }
 }
 
@@ -185,7 +185,7 @@ pub(in crate::plan) fn plan_linked_replay(
 /// The row changes that write the same table as `changes[at]`, and how to replay them; `None` if that is not safe.
 fn plan_move_replay(changes: &[RowChange], at: usize) -> Option<(BTreeSet<usize>, CatchUp)> {
     let model = changes[at].moved.as_ref()?;
-    let (source, target) = (lower(&model.insert.parts.table), lower(&model.copies.table));
+    let (source, target) = (lower(&model.insert.chunks.table), lower(&model.copies.table));
     let first = changes.iter().position(|change| change.footprint.written_tables().contains(&target))?;
     let (mut chain, mut inserts, mut read) = (BTreeSet::<usize>::new(), Vec::new(), BTreeSet::new());
     for (at, change) in changes.iter().enumerate().skip(first) {
@@ -197,8 +197,8 @@ fn plan_move_replay(changes: &[RowChange], at: usize) -> Option<(BTreeSet<usize>
             continue;
         }
         let moved = change.moved.as_ref()?;
-        let is_alike = (&moved.insert.parts.table, &moved.copies, &moved.session)
-            == (&model.insert.parts.table, &model.copies, &model.session);
+        let is_alike = (&moved.insert.chunks.table, &moved.copies, &moved.session)
+            == (&model.insert.chunks.table, &model.copies, &model.session);
         if !is_alike || moved.is_first != (at == first) || change.has_ended() || change.footprint.runs_trigger {
             return None;
         }
@@ -271,7 +271,7 @@ fn backfills<'a>(
         !wrote.has_ended()
             && wrote.tables == first.tables
             && backfill.session == first_backfill.session
-            && backfill.update.parts.key == first_backfill.update.parts.key
+            && backfill.update.chunks.key == first_backfill.update.chunks.key
             && wrote.written_columns().all(|place| places.contains(&place))
     };
     let mut later = (*chain.first()?..changes.len()).filter(|at| !chain.contains(at)).map(|at| &changes[at]);
@@ -310,7 +310,7 @@ fn plan_recomputation(
             place.is_some_and(|place| is_new(&place) && added[&place].begins_as_null())
         };
         let fills_all = backfill.shape.only_where_null.as_ref().filter(|column| was_null(column));
-        let is_total = backfill.update.parts.shown.is_none() && (!backfill.shape.has_condition || fills_all.is_some());
+        let is_total = backfill.update.chunks.shown.is_none() && (!backfill.shape.has_condition || fills_all.is_some());
         let is_needed = |place: &&ColumnName| {
             let is_read = wrote.reads(place) && fills_all != Some(&place.1);
             is_new(place) && (is_read || !is_total && wrote.sets.contains(&place.1))
@@ -326,10 +326,10 @@ fn plan_recomputation(
         let stamps = backfill.columns.iter().filter(|(_, stamps)| *stamps);
         let kept = stamps.map(|(name, _)| Some(format!("{0} = {0}", quote_name(name))));
         let assignments: Vec<String> = reset.iter().map(begun).chain(kept).collect::<Option<_>>()?;
-        let parts = &backfill.update.parts;
-        let sql = format!("UPDATE {} SET {}", parts.table.quoted(), assignments.join(", "));
-        let parts = Chunks { shown: None, condition: (sql.len(), sql.len()), grouped: Vec::new(), ..parts.clone() };
-        updates.insert(0, ReplayedUpdate { sql, parts });
+        let chunks = &backfill.update.chunks;
+        let sql = format!("UPDATE {} SET {}", chunks.table.quoted(), assignments.join(", "));
+        let chunks = Chunks { shown: None, condition: (sql.len(), sql.len()), grouped: Vec::new(), ..chunks.clone() };
+        updates.insert(0, ReplayedUpdate { sql, chunks });
     }
     let is_watched = |name: &String| {
         let place = (first.tables[0].clone(), name.clone());

@@ -149,7 +149,7 @@ impl Replay {
                 return Some("its text is not in the journal");
             } else if self.draws_defaults || (0..tokens.len()).any(is_volatile) {
                 return Some("it gives other values each time");
-            } else if self.copies.is_none() && (is_query || update.parts.shown.is_some()) {
+            } else if self.copies.is_none() && (is_query || update.chunks.shown.is_some()) {
                 return Some("it reads other tables, which clients may change afterwards");
             }
         }

@@ -88,18 +88,18 @@ impl RecordTable<'_> {
     fn record(self, event: &str, kind: WatchRecord, replay: Option<&Replay>) -> String {
         let row = if event == "DELETE" { "OLD." } else { "NEW." };
         let first = replay.and_then(|replay| replay.updates.first());
-        self.insert(kind, &first.map_or_else(String::new, |update| update.parts.trigger_key_literals_sql(row)))
+        self.insert(kind, &first.map_or_else(String::new, |update| update.chunks.trigger_key_literals_sql(row)))
     }
 
     /// The statement that records an UPDATE of the key. The copies under the old key must go, and a client's value moves along.
     fn record_key_change(self, replay: &Replay) -> Option<String> {
-        let parts = &replay.updates.first().filter(|_| replay.needs_check())?.parts;
-        let [old, new] = ["OLD.", "NEW."].map(|row| parts.trigger_key_literals_sql(row));
+        let chunks = &replay.updates.first().filter(|_| replay.needs_check())?.chunks;
+        let [old, new] = ["OLD.", "NEW."].map(|row| chunks.trigger_key_literals_sql(row));
         let insert = match replay.copies {
             Some(_) => self.insert(WatchRecord::Written, &old),
             None => self.insert(WatchRecord::KeyChange, &format!("{old}, {new}")),
         };
-        Some(format!("IF {} THEN {insert} END IF;", changed_condition(parts.key.iter().map(|column| &column.name))))
+        Some(format!("IF {} THEN {insert} END IF;", changed_condition(chunks.key.iter().map(|column| &column.name))))
     }
 
     /// The table is absent where the triggers were restored from a dump, without the journal.

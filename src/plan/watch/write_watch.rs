@@ -289,7 +289,7 @@ impl WantedWatch {
             Purpose::Chunks | Purpose::Key { loses_source: false } => !within.iter().any(is_chunked),
             Purpose::Reliance | Purpose::NewValues => !within.iter().any(is_stretched),
             Purpose::Key { loses_source: true } => {
-                within.iter().all(|one| one.rows().is_none_or(|it| it.parts.is_none()))
+                within.iter().all(|one| one.rows().is_none_or(|it| it.chunks.is_none()))
             }
             // Over a roll, a copy or chunks, the tables are swapped with the key in force, or the user has accepted the gap.
             Purpose::KeyGap { .. } => within.iter().any(is_stretched),

@@ -65,7 +65,7 @@ impl PacedStep {
                 in_chunks: false,
             },
             Before::Statement => {
-                let divisible = matches!(statements[..], [one] if one.rows().is_some_and(|it| it.parts.is_some()));
+                let divisible = matches!(statements[..], [one] if one.rows().is_some_and(|it| it.chunks.is_some()));
                 let holds = holds(None, destroys && !method.swaps());
                 Self { name: what, holds, seconds: all, in_chunks: method.swaps() || divisible }
             }

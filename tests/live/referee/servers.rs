@@ -104,7 +104,9 @@ const NO_ZONES: &str = "DELETE FROM time_zone WHERE time_zone_id = 900; \
 
 /// A sandbox of one node, started again without the provider.
 pub async fn without_galera() -> Scoped {
-    let shapes = vec![Shape::NoBalancer, Shape::NoBinlog];
+    // MariaDB's own scripts have statements whose result depends on the binary log, which the nodes have.
+    let no_binlog = std::env::var_os("SCHEMA_REFEREE_SUITES").is_none().then_some(Shape::NoBinlog);
+    let shapes = Vec::from_iter([Shape::NoBalancer].into_iter().chain(no_binlog));
     let options = Options { nodes: 1, shapes, server_dir: other_server(), ..Options::default() };
     let sandbox = Scoped::up("plain", &options).await.unwrap();
     let node = &sandbox.nodes()[0];

@@ -121,6 +121,12 @@ async fn queries_show_their_rows() -> Result<(), Error> {
     );
     let only_query = apply(&config, "SELECT COUNT(*) AS tags FROM tag", &[]).expect_code(0);
     assert!(only_query.stdout.starts_with("tags\n1\n"), "{}", only_query.stdout);
+    let shown = apply(&config, "SHOW TABLES", &[]).expect_code(0);
+    assert!(shown.stdout.starts_with("Tables_in_shop\ntag\n"), "{}", shown.stdout);
+    assert_says(
+        &apply(&config, "DELETE FROM tag; INSERT INTO tag VALUES (FOUND_ROWS(), '')", &[]).expect_code(3),
+        &["FOUND_ROWS()"],
+    );
     Ok(())
 }
 

@@ -12,6 +12,7 @@ pub fn tests() -> Vec<Test> {
     vec![
         test!(Quick, a_large_update_asks_and_offers_row_by_row),
         test!(Full, row_by_row_can_stand_in_the_file_and_in_the_policy),
+        test!(Full, a_fill_that_fires_triggers_is_never_repeated),
         test!(Quick, no_moved_row_escapes_a_delete),
         test!(Full, a_lot_in_a_join_is_drawn_once),
         test!(Long, no_moved_row_escapes_an_archiving),
@@ -60,6 +61,21 @@ async fn row_by_row_can_stand_in_the_file_and_in_the_policy() -> Result<(), Erro
     assert_says(&exact, &["writes to shop.t fail with error 1205"]);
     let small = apply(&lasting, &format!("{SCALE} WHERE id % 10 = 0"), &[]).expect_code(0).stderr;
     assert!(!small.contains("chunks"), "{small}");
+    Ok(())
+}
+
+/// A last pass or a replay would fire the trigger again, for a filled row that a client has copied without its value.
+async fn a_fill_that_fires_triggers_is_never_repeated() -> Result<(), Error> {
+    const TRIGGER: &str = "CREATE TRIGGER counted BEFORE UPDATE ON t FOR EACH ROW SET NEW.hits = OLD.hits + 1";
+    let sandbox = shared().await;
+    let config = load(&sandbox, &format!("{TABLE}; {TRIGGER}")).await?;
+    for sql in [
+        "UPDATE t SET note = n WHERE note IS NULL",
+        "ALTER TABLE t ADD c INT; UPDATE t SET c = n; ALTER TABLE t MODIFY c INT NOT NULL",
+    ] {
+        let planned = apply(&config, sql, &["--dry-run", "-v", "--accept", "writes-rejected"]).expect_code(0).stdout;
+        assert!(planned.contains("writes-fenced") && !planned.contains("backfill-replayed"), "{planned}");
+    }
     Ok(())
 }
 

@@ -19,6 +19,8 @@ pub fn tests() -> Vec<Test> {
         test!(Full, a_repetition_restores_the_variables_of_triggers),
         test!(Full, a_repetition_takes_no_other_sequence_value),
         test!(Full, a_query_that_fails_before_the_commit_undoes_its_transaction),
+        test!(Full, without_autocommit_the_first_query_begins_the_transaction),
+        test!(Full, a_connection_in_utf32_changes_rows),
     ]
 }
 
@@ -155,6 +157,29 @@ async fn a_query_that_fails_before_the_commit_undoes_its_transaction() -> Result
     let config = load(&sandbox, PEOPLE).await?;
     assert_says(&apply(&config, SQL, &[]).expect_code(5), &["Subquery returns more than 1 row"]);
     assert_eq!(everywhere(&sandbox, "SELECT SUM(n) FROM shop.person").await?, "3");
+    Ok(())
+}
+
+async fn without_autocommit_the_first_query_begins_the_transaction() -> Result<(), Error> {
+    const SQL: &str = "SET autocommit = 0; SELECT n FROM person WHERE id = 1 FOR UPDATE; UPDATE person SET n = 7 WHERE id = 2; COMMIT";
+    let sandbox = shared().await;
+    let config = load(&sandbox, PEOPLE).await?;
+    let holder = holder(&sandbox, "person WHERE id = 2").await?;
+    let run = start(&config, SQL, &[]);
+    until_a_row_is_awaited(&sandbox).await;
+    let locked = sandbox.nodes()[0].execute_in("shop", "SELECT n FROM person WHERE id = 1 FOR UPDATE NOWAIT").await;
+    holder.disconnect().await.unwrap();
+    assert!(locked.is_err_and(|error| error.to_string().contains("1205")), "the query holds no lock");
+    assert_eq!(run.end(), 0);
+    Ok(())
+}
+
+async fn a_connection_in_utf32_changes_rows() -> Result<(), Error> {
+    const SQL: &str = "SET character_set_connection = utf32; INSERT INTO member VALUES (1, 1, HEX('a'));
+        ALTER TABLE member ADD n INT; UPDATE member SET n = LENGTH('a')";
+    let sandbox = shared().await;
+    apply(&load(&sandbox, PEOPLE).await?, SQL, &[]).expect_code(0);
+    assert_eq!(everywhere(&sandbox, "SELECT CONCAT(note, ' ', n) FROM shop.member").await?, "00000061 4");
     Ok(())
 }
 

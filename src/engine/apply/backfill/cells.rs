@@ -169,20 +169,20 @@ fn shown_sql(column: &Column) -> String {
     format!("IFNULL({text}, 'NULL')")
 }
 
-/// The columns of `table` that are in the key of `parts`, or that the backfill's text names.
+/// The columns of `table` that are in the key of `chunks`, or that the backfill's text names.
 pub(crate) fn named_columns<'t>(
     table: &'t Table,
     replay: &Replay,
-    parts: &Chunks,
+    chunks: &Chunks,
     dialect: Dialect,
 ) -> Vec<&'t Column> {
-    let mut names = Vec::from_iter(parts.key.iter().map(|column| column.name.clone()));
+    let mut names = Vec::from_iter(chunks.key.iter().map(|column| column.name.clone()));
     for sql in replay.updates.iter().map(|update| &update.sql) {
         let all = tokens(sql, dialect).into_iter().filter(|token| token.is_name());
         names.extend(all.map(|token| token.unquoted(sql, dialect).into_owned()));
     }
     // An INSERT may fill all visible columns without naming them.
-    let is_target = replay.copies.as_ref().is_some_and(|copies| copies.table == parts.table);
+    let is_target = replay.copies.as_ref().is_some_and(|copies| copies.table == chunks.table);
     let is_implied = |column: &Column| is_target && column.visibility == Visibility::Visible;
     let is_named = |column: &&Column| is_implied(column) || names.iter().any(|name| same_name(name, &column.name));
     table.columns.iter().filter(is_named).collect()

@@ -38,8 +38,8 @@ fn begin_sql(statement: &PlannedStatement) -> String {
 /// The query that locks the rows of an UPDATE's chunk first, if the table has an ON UPDATE timestamp. That timestamp is the statement's
 /// start time, so without the lock it could go backwards on a row that a client changes meanwhile.
 pub(super) fn row_lock_query(plan: &Plan, statement: &PlannedStatement) -> Option<String> {
-    let parts = statement.rows()?.parts.as_ref().filter(|parts| parts.stamps)?;
-    Some(format!("SELECT COUNT(*) {}", rows_clause(plan, statement, parts, true)?))
+    let chunks = statement.rows()?.chunks.as_ref().filter(|chunks| chunks.stamps)?;
+    Some(format!("SELECT COUNT(*) {}", rows_clause(plan, statement, chunks, true)?))
 }
 
 async fn lock_rows(session: &mut Session, sql: &str) -> Result<(), ClusterError> {
@@ -94,16 +94,18 @@ pub(super) async fn send_copy(
     insert: &PlannedStatement,
     narrow: impl FnOnce(&Chunks, &str) -> String,
 ) -> Result<(), ClusterError> {
-    let Some(parts) = insert.rows().and_then(|rows| rows.parts.as_ref()) else {
+    let Some(chunks) = insert.rows().and_then(|rows| rows.chunks.as_ref()) else {
         return Err(ClusterError::Unsupported(format!("Statement {} cannot run in chunks.", insert.index)));
     };
-    open.execute_narrowed(&insert.execute, &narrow(parts, &insert.execute), needs_session_state(insert)).await.map(drop)
+    open.execute_narrowed(&insert.execute, &narrow(chunks, &insert.execute), needs_session_state(insert))
+        .await
+        .map(drop)
 }
 
 /// What all chunks of one statement share.
 pub(super) struct Divided<'a> {
     pub(super) statement: &'a PlannedStatement,
-    pub(super) parts: &'a Chunks,
+    pub(super) chunks: &'a Chunks,
     pub(super) copied_first: Option<&'a PlannedStatement>,
     /// The session's clock stands still.
     pub(super) shares_time: bool,
@@ -183,23 +185,23 @@ impl Divided<'_> {
         end: &[String],
         saves_id: bool,
     ) -> Result<(Outcome, Duration, BTreeSet<Key>), ClusterError> {
-        let Self { statement, parts, .. } = self;
+        let Self { statement, chunks, .. } = self;
         let from = self.walk.last_done_key();
         let save_id = if saves_id { "SET @galera_schema_id = LAST_INSERT_ID(); " } else { "" };
         let (began, mut round_trips) = (Instant::now(), 2);
         let locked = self.start.send(save_id, &mut open.session, &self.walk, end).await?;
         if let Some(query) = self.locking.as_ref().filter(|_| locked.is_none()) {
-            let range = parts.range(parts.shown.as_deref(), from, end);
+            let range = chunks.range(chunks.shown.as_deref(), from, end);
             lock_rows(&mut open.session, &format!("{query} AND {range} FOR UPDATE")).await?;
             round_trips += 1;
         }
-        self.copy_first(open, |parts, sql| parts.statement(sql, from, end)).await?;
+        self.copy_first(open, |chunks, sql| chunks.statement(sql, from, end)).await?;
         round_trips += u32::from(self.copied_first.is_some());
         let clients_rows = match &self.recorder {
             Some(it) => it.clients_rows(&mut open.session, &it.range(from, end)).await?,
             None => BTreeSet::new(),
         };
-        let sql = parts.statement(&statement.execute, from, end);
+        let sql = chunks.statement(&statement.execute, from, end);
         open.row_count = self.row_count;
         let extent = Extent::Chunk { after: from, last: end, is_locked: locked.is_some() };
         let filled = fill_partly_written_rows(plan, open, statement, extent).await?;

@@ -24,10 +24,10 @@ pub(super) async fn run(
     scope: &Scope<'_>,
     mark: Option<Mark>,
 ) -> Result<Count, ClusterError> {
-    let &Scope { statement, parts, copied_first, .. } = scope;
+    let &Scope { statement, chunks, copied_first, .. } = scope;
     let mark = match mark {
         Some(mark) => Some(mark),
-        None => first_mark(cx, open, marks, parts).await?,
+        None => first_mark(cx, open, marks, chunks).await?,
     };
     // The table is empty.
     let Some(mark) = mark else {
@@ -40,7 +40,7 @@ pub(super) async fn run(
         }
     }
     // All chunks share one NOW(), as a single statement would. Not with ON UPDATE timestamps or triggers: time must not go back.
-    let mut shares_time = !parts.stamps && triggers(&mut cx.nodes, &parts.table).await?.is_empty();
+    let mut shares_time = !chunks.stamps && triggers(&mut cx.nodes, &chunks.table).await?.is_empty();
     let clock_of = statement.rows().and_then(|rows| rows.clock_of);
     // The chunks of an archiving copy what they delete at any time, so they need only the clock of an earlier statement.
     if clock_of.is_some() && clock_of != copied_first.map(|insert| insert.index) {
@@ -63,7 +63,7 @@ pub(super) async fn run(
     let (row_count, fingerprints) = (open.row_count, Vec::new());
     let mut divided = Divided {
         statement,
-        parts,
+        chunks,
         copied_first,
         shares_time,
         marks,
@@ -117,9 +117,9 @@ async fn first_mark(
     cx: &mut Context<'_>,
     open: &mut MigrationSession,
     marks: &Marks,
-    parts: &Chunks,
+    chunks: &Chunks,
 ) -> Result<Option<Mark>, ClusterError> {
-    let Some(last) = last_key(&mut open.session, parts).await? else { return Ok(None) };
+    let Some(last) = last_key(&mut open.session, chunks).await? else { return Ok(None) };
     open.save(cx).await?;
     marks.begin(&mut open.session, Some(&last)).await?;
     marks.read(&mut open.session).await

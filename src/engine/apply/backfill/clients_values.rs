@@ -27,11 +27,11 @@ pub(super) async fn fill_partly_written_rows(
     extent: Extent<'_>,
 ) -> Result<u64, ClusterError> {
     let Some(rows) = statement.rows().filter(|rows| !rows.unwritten.is_empty()) else { return Ok(0) };
-    let (Some(parts), sql) = (&rows.parts, &statement.execute) else { return Ok(0) };
-    let Some(from) = rows_clause(plan, statement, parts, matches!(extent, Extent::Chunk { .. })) else { return Ok(0) };
+    let (Some(chunks), sql) = (&rows.chunks, &statement.execute) else { return Ok(0) };
+    let Some(from) = rows_clause(plan, statement, chunks, matches!(extent, Extent::Chunk { .. })) else { return Ok(0) };
     let (range, is_locked) = match extent {
         Extent::All => ("TRUE".to_owned(), false),
-        Extent::Chunk { after, last, is_locked } => (parts.range(parts.shown.as_deref(), after, last), is_locked),
+        Extent::Chunk { after, last, is_locked } => (chunks.range(chunks.shown.as_deref(), after, last), is_locked),
     };
     let conditions = Vec::from_iter(rows.unwritten.values().map(String::as_str)).join(", ");
     let lock = if is_locked { "" } else { " FOR UPDATE" };
@@ -53,7 +53,7 @@ pub(super) async fn fill_partly_written_rows(
             if rows.fires_triggers
                 && let Some(column) = written.first().map(|name| quote_name(name))
                 && let column =
-                    parts.shown.iter().fold(column, |column, shown| format!("{}.{column}", quote_name(shown)))
+                    chunks.shown.iter().fold(column, |column, shown| format!("{}.{column}", quote_name(shown)))
                 && let Some(touch) = touching(
                     sql,
                     dialect_of(plan, statement),
@@ -66,10 +66,10 @@ pub(super) async fn fill_partly_written_rows(
             }
             continue;
         };
-        let parts = Chunks { only_where: Some(conditions.join(" AND ")), ..parts.clone() };
+        let chunks = Chunks { only_where: Some(conditions.join(" AND ")), ..chunks.clone() };
         let narrowed = match extent {
-            Extent::All => parts.unchunked_statement(&rest),
-            Extent::Chunk { after, last, .. } => parts.statement(&rest, after, last),
+            Extent::All => chunks.unchunked_statement(&rest),
+            Extent::Chunk { after, last, .. } => chunks.statement(&rest, after, last),
         };
         changed += open.execute_narrowed(sql, &narrowed, needs_session_state(statement)).await?.affected_rows;
         open.row_count = row_count;
@@ -82,9 +82,9 @@ pub(super) async fn fill_partly_written_rows(
 pub(super) fn without_copied_rows(statement: &PlannedStatement) -> PlannedStatement {
     let mut statement = statement.clone();
     if let Execution::Rows { rows } = &mut statement.execution
-        && let (Some(parts), Some(_)) = (&mut rows.parts, &rows.uncopied)
+        && let (Some(chunks), Some(_)) = (&mut rows.chunks, &rows.uncopied)
     {
-        (parts.only_where, rows.locks_source, rows.own_isolation) = (rows.uncopied.take(), true, false);
+        (chunks.only_where, rows.locks_source, rows.own_isolation) = (rows.uncopied.take(), true, false);
     }
     statement
 }

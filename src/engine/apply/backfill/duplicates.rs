@@ -30,7 +30,7 @@ impl NewKeys {
         nodes: &mut Nodes,
         plan: &Plan,
         open: &mut MigrationSession,
-        &Scope { statement, parts, .. }: &Scope<'_>,
+        &Scope { statement, chunks, .. }: &Scope<'_>,
     ) -> Result<Option<Self>, ClusterError> {
         let (sql, dialect) = (&statement.execute, dialect_of(plan, statement));
         let rows = statement.rows().filter(|rows| rows.trial == Trial::Complete && statement.deletes.is_none());
@@ -38,14 +38,14 @@ impl NewKeys {
         let (Some(rows), Some(sets), false) = (rows, updated_columns(Verb::Update, sql, dialect), ignores) else {
             return Ok(None);
         };
-        let table = definition(nodes.writer_observer().await?, &parts.table).await?;
+        let table = definition(nodes.writer_observer().await?, &chunks.table).await?;
         let columns_of = |key: &Key| {
             Vec::from_iter(key.parts.iter().filter_map(|part| Some((table.column_by_id(part.column)?, part.prefix))))
         };
         let may_change = |key: &&Key| {
             let columns = columns_of(key);
             // No two rows agree in a key that holds the whole primary key.
-            let has_primary_key = parts.key.iter().all(|part| {
+            let has_primary_key = chunks.key.iter().all(|part| {
                 columns.iter().any(|(column, prefix)| prefix.is_none() && same_name(&column.name, &part.name))
             });
             let is_set = columns.iter().any(|(it, _)| it.on_update_now || depends_on_set_columns(it, &sets, &table));
@@ -58,7 +58,7 @@ impl NewKeys {
         if keys.is_empty() {
             return Ok(None);
         }
-        let collected = TableName::new(&parts.table.database, COLLECTING_TABLE).quoted();
+        let collected = TableName::new(&chunks.table.database, COLLECTING_TABLE).quoted();
         let identity = table.primary_key().map(columns_of).unwrap_or_default();
         let identity = Vec::from_iter(identity.iter().map(|(column, _)| quote_name(&column.name)));
         let (mut names, mut checks) = (identity.clone(), Vec::new());
@@ -80,7 +80,7 @@ impl NewKeys {
             );
             checks.push((key.name.clone(), query));
         }
-        let select = format!("SELECT {} FROM {}", names.join(", "), parts.table.quoted());
+        let select = format!("SELECT {} FROM {}", names.join(", "), chunks.table.quoted());
         let create = format!("CREATE TEMPORARY TABLE {collected} ENGINE = Aria {select} LIMIT 0");
         open.session.query_all(&format!("DROP TEMPORARY TABLE IF EXISTS {collected}; {create}")).await?;
         // Under `enforce_storage_engine` the server may have taken InnoDB, and each ROLLBACK would empty the table.

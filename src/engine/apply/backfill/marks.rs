@@ -180,12 +180,13 @@ impl Marks {
         rows: u64,
         done: bool,
     ) -> Result<(), ClusterError> {
-        const GUARD: &str = "IF ROW_COUNT() <> 1 OR @@SESSION.wsrep_on = 0 THEN SIGNAL SQLSTATE '45000'; END IF";
+        // The subquery fails. SIGNAL would need a text, which the server cannot read where the connection is in utf32.
+        const GUARD: &str = "IF ROW_COUNT() <> 1 OR @@SESSION.wsrep_on = 0 THEN SELECT (SELECT 1 UNION ALL SELECT 2 LIMIT 2) LIMIT 1; END IF";
         fence.check().await?;
         let commit_sql = if self.calls_routine { commit_without_savepoint_sql } else { commit_sql };
         let sql = commit_sql(&format!("{}; {GUARD}", self.advance_sql(from, to, rows, done)), &self.query());
         let sets = match session.query_all_within(&sql, OWN_WRITE_TIMEOUT).await {
-            Err(error) if error.code() == Some(server_error::SIGNAL_EXCEPTION) => {
+            Err(error) if error.code() == Some(server_error::SUBQUERY_NO_1_ROW) => {
                 check_wsrep_on(session).await?;
                 return Err(mark_moved_error(session));
             }

@@ -304,13 +304,13 @@ async fn run_until_committed(
 
 /// The error for a statement whose text is withheld. One that has begun must not be sent again as it is.
 fn withheld_text_error(statement: &PlannedStatement, mark: Option<Mark>) -> ClusterError {
-    let parts = statement.rows().and_then(|rows| rows.parts.as_ref());
-    let rest = match (mark, parts) {
+    let chunks = statement.rows().and_then(|rows| rows.chunks.as_ref());
+    let rest = match (mark, chunks) {
         (None, _) => String::new(),
         (Some(Mark { done: true, .. }), _) => " This one is complete.".to_owned(),
-        (Some(Mark { upto, last, .. }), Some(parts)) if !last.is_empty() => format!(
+        (Some(Mark { upto, last, .. }), Some(chunks)) if !last.is_empty() => format!(
             " This one has begun. To finish it, add this to its condition: AND {}",
-            parts.range(parts.shown.as_deref(), upto.as_deref(), &last)
+            chunks.range(chunks.shown.as_deref(), upto.as_deref(), &last)
         ),
         (Some(mark), _) => {
             mark.next_statement().map_or_else(String::new, |next| format!(" These begin at statement {next}."))
@@ -357,12 +357,12 @@ fn report_started(reporter: &Reporter<'_>, node: &str, statement: &PlannedStatem
 }
 
 /// The `FROM .. WHERE ..` of the rows that an UPDATE changes. For a chunk, the key range is still to be added.
-fn rows_clause(plan: &Plan, statement: &PlannedStatement, parts: &Chunks, is_chunk: bool) -> Option<String> {
+fn rows_clause(plan: &Plan, statement: &PlannedStatement, chunks: &Chunks, is_chunk: bool) -> Option<String> {
     let rows = updated_rows_clause(&statement.execute, dialect_of(plan, statement))?;
-    Some(match &parts.shown {
+    Some(match &chunks.shown {
         // The statement's own tables would compute all groups for each chunk.
-        Some(shown) if is_chunk && !parts.grouped.is_empty() => {
-            format!("FROM {} AS {} WHERE TRUE", parts.table.quoted(), quote_name(shown))
+        Some(shown) if is_chunk && !chunks.grouped.is_empty() => {
+            format!("FROM {} AS {} WHERE TRUE", chunks.table.quoted(), quote_name(shown))
         }
         _ => rows,
     })

@@ -37,8 +37,8 @@ pub(super) async fn why_not_chunkable(
     open: &mut MigrationSession,
     statement: &PlannedStatement,
 ) -> Result<Option<String>, ClusterError> {
-    let Some(parts) = statement.rows().and_then(|rows| rows.parts.as_ref()) else { return Ok(None) };
-    if !open.reads_utf8() && !statement.execute.is_ascii() && parts.key.iter().any(|key| !key.name.is_ascii()) {
+    let Some(chunks) = statement.rows().and_then(|rows| rows.chunks.as_ref()) else { return Ok(None) };
+    if !open.reads_utf8() && !statement.execute.is_ascii() && chunks.key.iter().any(|key| !key.name.is_ascii()) {
         return Ok(Some(
             "the character set that the migration has set would misread the primary key's name".to_owned(),
         ));
@@ -47,7 +47,7 @@ pub(super) async fn why_not_chunkable(
     let verb = Head::read(&statement.execute, dialect).map(|head| head.verb);
     let observer = nodes.writer_observer().await?;
     if let Some(candidate) =
-        ChunkCandidate::of(observer, (&statement.execute, dialect), &statement.effect, parts).await?
+        ChunkCandidate::of(observer, (&statement.execute, dialect), &statement.effect, chunks).await?
     {
         if let Some(why) = candidate.cascades_into_source(observer).await? {
             return Ok(Some(why));
@@ -59,26 +59,26 @@ pub(super) async fn why_not_chunkable(
     if matches!(verb, Some(Verb::Update | Verb::Delete)) && may_fail_safe_updates(session, &statement.execute).await? {
         return Ok(Some("sql_safe_updates would let every chunk pass, and may reject the whole statement".to_owned()));
     }
-    if let Some(table) = statement.table().filter(|_| parts.reads_itself)
+    if let Some(table) = statement.table().filter(|_| chunks.reads_itself)
         && let Some(trigger) = triggers(nodes, &table).await?.first()
     {
         return Ok(Some(format!("it reads its own table, which the trigger `{}` may change", trigger.name)));
     }
     if verb == Some(Verb::Update) {
         let moves = |trigger: &Trigger| {
-            trigger.before_update && parts.key.iter().any(|key| assigned_by_trigger(&trigger.body, dialect, &key.name))
+            trigger.before_update && chunks.key.iter().any(|key| assigned_by_trigger(&trigger.body, dialect, &key.name))
         };
-        if let Some(trigger) = triggers(nodes, &parts.table).await?.into_iter().find(moves) {
+        if let Some(trigger) = triggers(nodes, &chunks.table).await?.into_iter().find(moves) {
             return Ok(Some(format!("the trigger `{}` may change the primary key", trigger.name)));
         }
     }
     // Row order matters only if two rows share a key. That is rare, and SQL leaves open which stays, so a large change goes on.
-    if parts.in_order && !statement.rows().is_some_and(|rows| rows.large) {
+    if chunks.in_order && !statement.rows().is_some_and(|rows| rows.large) {
         let explained = session.one(&format!("EXPLAIN {}", statement.execute), TRIAL_STATEMENT_TIMEOUT).await?;
         let Some(first) = explained.first() else { return Ok(None) };
         let (table, key): (Option<String>, Option<String>) = (first.get("table")?, first.get("key")?);
         let is_it =
-            table.is_some_and(|table| table.eq_ignore_ascii_case(parts.shown.as_ref().unwrap_or(&parts.table.table)));
+            table.is_some_and(|table| table.eq_ignore_ascii_case(chunks.shown.as_ref().unwrap_or(&chunks.table.table)));
         if !is_it || key.is_some_and(|key| key != "PRIMARY") {
             return Ok(Some("the server reads its rows in another order than that of the primary key".to_owned()));
         }

@@ -30,7 +30,7 @@ impl<'a> Recorder<'a> {
         known: &'a Fingerprints,
     ) -> Result<Option<Self>, ClusterError> {
         let Fill { replay, earlier, dialect, .. } = fill;
-        let Some(target) = replay.copies.as_deref().or(replay.updates.first().map(|first| &first.parts)) else {
+        let Some(target) = replay.copies.as_deref().or(replay.updates.first().map(|first| &first.chunks)) else {
             return Ok(None);
         };
         let table = definition(session, &target.table).await?;
@@ -63,7 +63,7 @@ impl<'a> Recorder<'a> {
             {
                 rows.extend((!known.has(id, fingerprint) && known.has(id, mark_of_row(&key))).then_some(key));
             }
-            if let Some(unwritten) = replay.updates.last().and_then(|last| last.parts.only_where.as_ref()) {
+            if let Some(unwritten) = replay.updates.last().and_then(|last| last.chunks.only_where.as_ref()) {
                 rows.extend(keys(session, self.target, &format!("WHERE {range} AND NOT ({unwritten})")).await?);
             }
         }

@@ -21,7 +21,7 @@ pub(super) struct Beginning {
     /// `None` if the unit neither reads nor sets a variable.
     values: Option<SavedValues>,
     /// The last values of sequences that the unit reads, by their expressions. No statement can restore one.
-    drawn: Vec<(String, Option<String>)>,
+    drawn: Vec<(String, Option<i64>)>,
 }
 
 /// The SETs and queries that run inside the transaction of a unit.
@@ -35,25 +35,21 @@ pub(super) fn uses_variables(plan: &Plan, unit: Unit<'_>) -> bool {
         || inner_steps(plan, unit).next().is_some()
 }
 
-async fn last_value(open: &mut MigrationSession, expression: &str) -> Result<Option<String>, ClusterError> {
-    let rows = open.query_narrowed(expression, &format!("SELECT CAST({expression} AS CHAR) LIMIT 1")).await?;
-    Ok(rows.scalar::<Option<String>>()?.flatten())
-}
-
 /// The last values of the sequences that a unit reads before it has drawn from them itself.
 async fn drawn_before(
     plan: &Plan,
     open: &mut MigrationSession,
     unit: Unit<'_>,
-) -> Result<Vec<(String, Option<String>)>, ClusterError> {
+) -> Result<Vec<(String, Option<i64>)>, ClusterError> {
     let inside = unit.inside(plan);
     let statements = (unit.first.index.min(*inside.start())..=*inside.end()).filter_map(|index| plan.statement(index));
     let (mut draws, mut drawn) = (String::new(), Vec::new());
-    for sql in statements.map(|statement| &statement.execute) {
+    let texts = statements.flat_map(|it| it.source.steps.iter().map(|step| &step.sql).chain([&it.execute]));
+    for sql in texts {
         for value in last_sequence_values(sql, open.dialect) {
             let name = value.trim_end_matches([')', '`', ' ']).rsplit(['(', '`', ' ', '.']).next().unwrap_or_default();
             if !draws.contains(&name.to_lowercase()) {
-                drawn.push((value.to_owned(), last_value(open, value).await?));
+                drawn.push((value.to_owned(), open.last_value(value).await?));
             }
         }
         let after_next = tokens(sql, open.dialect).into_iter().find(|word| word.is_any(sql, &["NEXT", "NEXTVAL"]));
@@ -102,7 +98,7 @@ impl Beginning {
         }
         // Where there was none yet, the unit has drawn it itself, by the default of a column.
         for (value, before) in self.drawn.iter().filter(|(_, before)| before.is_some()) {
-            if last_value(open, value).await? != *before {
+            if open.last_value(value).await? != *before {
                 return Err(lost_sequence_value_error(value, "an attempt that was rolled back"));
             }
         }

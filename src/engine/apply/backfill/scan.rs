@@ -19,8 +19,8 @@ const STARVATION_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 const TRANSACTIONS_TO_STARVE: usize = 3;
 
 /// Whether so many transactions are open in the table's database.
-async fn has_transactions(nodes: &mut Nodes, parts: &Chunks, count: usize) -> Result<bool, ClusterError> {
-    let is_near = |database: &&String| database.is_empty() || **database == parts.table.database;
+async fn has_transactions(nodes: &mut Nodes, chunks: &Chunks, count: usize) -> Result<bool, ClusterError> {
+    let is_near = |database: &&String| database.is_empty() || **database == chunks.table.database;
     let open = open_transaction_databases(nodes.writer_observer().await?).await.unwrap_or_default();
     Ok(open.iter().filter(is_near).count() >= count)
 }
@@ -29,10 +29,10 @@ async fn has_transactions(nodes: &mut Nodes, parts: &Chunks, count: usize) -> Re
 async fn may_starve(nodes: &mut Nodes, rows: &RowWork, thread: u32) -> Result<bool, ClusterError> {
     const LOCK_WAIT_QUERY: &str =
         "SELECT 1 FROM information_schema.innodb_trx WHERE trx_mysql_thread_id = ? AND trx_state = 'LOCK WAIT'";
-    let Some(parts) = &rows.parts else { return Ok(false) };
-    Ok(has_transactions(nodes, parts, TRANSACTIONS_TO_STARVE).await?
+    let Some(chunks) = &rows.chunks else { return Ok(false) };
+    Ok(has_transactions(nodes, chunks, TRANSACTIONS_TO_STARVE).await?
         && !nodes.writer_observer().await?.query_with(LOCK_WAIT_QUERY, (thread,)).await?.is_empty()
-        && ranges::estimated_rows(nodes.writer_observer().await?, parts).await?
+        && ranges::estimated_rows(nodes.writer_observer().await?, chunks).await?
             <= 2 * rows.whole_up_to.unwrap_or(DEFAULT_MAX_UNCHUNKED_ROWS))
 }
 

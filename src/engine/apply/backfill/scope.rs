@@ -20,7 +20,7 @@ use crate::server_error;
 
 pub(super) struct Scope<'a> {
     pub(super) statement: &'a PlannedStatement,
-    pub(super) parts: &'a Chunks,
+    pub(super) chunks: &'a Chunks,
     /// The INSERT .. SELECT that archives the rows of each chunk before the statement deletes them.
     pub(super) copied_first: Option<&'a PlannedStatement>,
     /// The rows that the server expects to look at.
@@ -36,23 +36,23 @@ impl<'a> Scope<'a> {
         open: &mut MigrationSession,
         unit: Unit<'a>,
     ) -> Result<Option<Self>, ClusterError> {
-        let Some(parts) = unit.divisible().and_then(|rows| rows.parts.as_ref()) else { return Ok(None) };
+        let Some(chunks) = unit.divisible().and_then(|rows| rows.chunks.as_ref()) else { return Ok(None) };
         let (statement, copied_first, nodes, plan) = (unit.last, unit.copied_first(), &mut cx.nodes, cx.plan);
         open.use_database(statement.source.database.as_ref()).await?;
         let (named, sql) = (&statement.effect.tables, (&*statement.execute, dialect_of(plan, statement)));
-        let explained = rows_examined(&mut open.session, sql, named, Some(parts)).await;
+        let explained = rows_examined(&mut open.session, sql, named, Some(chunks)).await;
         let mut examined = explained.unwrap_or(u64::MAX);
         let mut most = statement.rows().and_then(|rows| rows.whole_up_to).unwrap_or(DEFAULT_MAX_UNCHUNKED_ROWS);
         if explained > Some(1) {
             let seen = tables(nodes.writer_observer().await?, Tables::Named(named)).await?.tables;
             // An UPDATE or DELETE changes no more rows than its table has, whatever it joins.
-            if statement.effect.names.contains(&parts.table) {
-                examined = examined.min(seen.get(&parts.table).and_then(|facts| facts.rows).unwrap_or(u64::MAX));
+            if statement.effect.names.contains(&chunks.table) {
+                examined = examined.min(seen.get(&chunks.table).and_then(|facts| facts.rows).unwrap_or(u64::MAX));
             }
             if examined <= MAX_ROWS_PER_TRANSACTION {
                 let row = RowBytes::of(seen.values());
                 let bytes = if row.may_hide_long_rows() {
-                    average_long_value_bytes(nodes, plan, open, statement, parts).await?
+                    average_long_value_bytes(nodes, plan, open, statement, chunks).await?
                 } else {
                     0
                 };
@@ -61,7 +61,7 @@ impl<'a> Scope<'a> {
         }
         Ok(Some(Self {
             statement,
-            parts,
+            chunks,
             copied_first,
             examined,
             whole_up_to: most / statement.deletes.as_ref().map_or(1, Deletion::fan_out),
@@ -80,12 +80,12 @@ impl<'a> Scope<'a> {
     }
 
     async fn is_table_small(&self, open: &mut MigrationSession) -> Result<bool, ClusterError> {
-        Ok(estimated_rows(&mut open.session, self.parts).await? <= 2 * self.whole_up_to.max(self.examined))
+        Ok(estimated_rows(&mut open.session, self.chunks).await? <= 2 * self.whole_up_to.max(self.examined))
     }
 
     /// The statement's WHERE, if it means the same in a query on the walked table alone.
     async fn own_condition(&self, open: &mut MigrationSession) -> Result<Option<String>, ClusterError> {
-        let Chunks { table, shown, condition: (from, to), .. } = self.parts;
+        let Chunks { table, shown, condition: (from, to), .. } = self.chunks;
         let condition = format!("({}\n)", &self.statement.execute[*from..*to]);
         if from == to || shown.is_some() || !(open.reads_utf8() || condition.is_ascii()) {
             return Ok(None);
@@ -103,14 +103,14 @@ impl<'a> Scope<'a> {
         (after, last): (Option<Key>, Key),
     ) -> Result<KeyWalk<'a>, ClusterError> {
         let mut size = ChunkSize::new(ChunkTime::new(plan.policy.max_stall, open.session.round_trip()));
-        let mut ranges = Ranges::of(&mut open.session, self.parts).await?;
+        let mut ranges = Ranges::of(&mut open.session, self.chunks).await?;
         if self.examined <= MAX_ROWS_PER_TRANSACTION && !self.is_table_small(open).await? {
             ranges.only = self.own_condition(open).await?;
         }
         if ranges.only.is_none() && self.statement.deletes.is_some() {
             let observer = nodes.writer_observer().await?;
             ranges.children =
-                ignore_server_error(Box::pin(child_count_sql(observer, &self.parts.table)).await)?.flatten();
+                ignore_server_error(Box::pin(child_count_sql(observer, &self.chunks.table)).await)?.flatten();
         }
         if ranges.children.is_none() {
             size.limit(self.whole_up_to);
@@ -125,12 +125,12 @@ async fn average_long_value_bytes(
     plan: &Plan,
     open: &mut MigrationSession,
     statement: &PlannedStatement,
-    parts: &Chunks,
+    chunks: &Chunks,
 ) -> Result<u64, ClusterError> {
     const VERY_LONG: u64 = 100_000;
-    let table = definition(nodes.writer_observer().await?, &parts.table).await?;
-    let (aliases, dialect) = (Vec::from_iter(parts.shown.as_deref()), dialect_of(plan, statement));
-    let matched = MatchedRows::of(parts.table.clone(), &table, &aliases, &statement.execute, dialect);
+    let table = definition(nodes.writer_observer().await?, &chunks.table).await?;
+    let (aliases, dialect) = (Vec::from_iter(chunks.shown.as_deref()), dialect_of(plan, statement));
+    let matched = MatchedRows::of(chunks.table.clone(), &table, &aliases, &statement.execute, dialect);
     let Some(matched) = matched.filter(MatchedRows::may_be_long) else { return Ok(0) };
     match count_matched(&mut open.session, &matched, true, &statement.effect.tables, TRIAL_STATEMENT_TIMEOUT).await {
         Err(error) if error.code() == Some(server_error::STATEMENT_TIMEOUT) => Ok(VERY_LONG),

@@ -16,6 +16,7 @@ pub(super) async fn run(
     mark: Option<Mark>,
 ) -> Result<Count, ClusterError> {
     let mut count = Count::default();
+    let without_autocommit = statements.iter().filter_map(|it| it.rows()).any(|rows| rows.without_autocommit);
     for (at, statement) in statements.iter().enumerate() {
         if mark.is_some() {
             return Err(ClusterError::Unsupported(format!(
@@ -33,10 +34,10 @@ pub(super) async fn run(
         }
         if at == 0 {
             marks.begin(&mut open.session, None).await?;
-            if let Some(begun) = statement.rows().and_then(|rows| rows.transaction) {
-                // A transaction without BEGIN has autocommit off, so another one follows each COMMIT of the procedure.
-                let start = if begun == statement.index { "SET SESSION autocommit = 0" } else { "START TRANSACTION" };
-                open.session.query(start).await?;
+            if without_autocommit {
+                open.session.query("SET SESSION autocommit = 0").await?;
+            } else if statement.rows().is_some_and(|rows| rows.transaction.is_some()) {
+                open.session.query("START TRANSACTION").await?;
             }
         }
         report_started(&cx.run.reporter, open.session.node(), statement);
@@ -45,7 +46,7 @@ pub(super) async fn run(
     cx.watcher.fence.check().await?;
     check_wsrep_on(&mut open.session).await?;
     open.session.query("COMMIT").await?;
-    if statements.iter().any(|one| one.rows().is_some_and(|rows| rows.transaction == Some(one.index))) {
+    if without_autocommit {
         open.session.query("SET SESSION autocommit = 1").await?;
     }
     open.save(cx).await?;

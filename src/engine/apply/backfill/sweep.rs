@@ -38,8 +38,8 @@ pub(super) async fn run(
         let began = Instant::now();
         let keys = Vec::from_iter(matching_keys(cx, open, divided, condition).await?);
         let mut are_all_there = true;
-        let (mut chunks, mut retries) = (Vec::from_iter(keys.chunks(KEYS_PER_CHUNK)), Retries::default());
-        while let Some(keys) = chunks.pop() {
+        let (mut left, mut retries) = (Vec::from_iter(keys.chunks(KEYS_PER_CHUNK)), Retries::default());
+        while let Some(keys) = left.pop() {
             match Box::pin(change_rows(cx, open, divided, condition, keys)).await {
                 Ok((outcome, are_there)) => {
                     count.add(&outcome);
@@ -47,12 +47,12 @@ pub(super) async fn run(
                 }
                 Err(error) if keys.len() > 1 && (is_lock_conflict(&error) || is_too_large(&error)) => {
                     open.session.roll_back().await?;
-                    chunks.extend(keys.chunks(keys.len().div_ceil(2)));
+                    left.extend(keys.chunks(keys.len().div_ceil(2)));
                 }
                 Err(error) if retries.allow(&error) => {
                     open.session.roll_back().await?;
                     retries.back_off().await;
-                    chunks.push(keys);
+                    left.push(keys);
                 }
                 Err(error) => return Err(error),
             }
@@ -79,8 +79,8 @@ async fn matching_keys(
     divided: &Divided<'_>,
     condition: &str,
 ) -> Result<BTreeSet<Key>, ClusterError> {
-    let Divided { statement, parts, .. } = divided;
-    let Some(query) = parts.matching_keys_query(&statement.execute, dialect_of(cx.plan, statement), condition) else {
+    let Divided { statement, chunks, .. } = divided;
+    let Some(query) = chunks.matching_keys_query(&statement.execute, dialect_of(cx.plan, statement), condition) else {
         return Err(ClusterError::Unsupported(format!(
             "The rows of statement {} cannot be selected.",
             statement.index
@@ -98,24 +98,27 @@ async fn change_rows(
     condition: &str,
     keys: &[Key],
 ) -> Result<(Outcome, bool), ClusterError> {
-    let (statement, parts) = (divided.statement, divided.parts);
-    let lock =
-        format!("SELECT COUNT(*) FROM {} WHERE {} LIMIT 1 FOR UPDATE", parts.table.quoted(), parts.one_of(None, keys));
+    let (statement, chunks) = (divided.statement, divided.chunks);
+    let lock = format!(
+        "SELECT COUNT(*) FROM {} WHERE {} LIMIT 1 FOR UPDATE",
+        chunks.table.quoted(),
+        chunks.one_of(None, keys)
+    );
     // As in any chunk, only a single row is waited for.
     let lock = if keys.len() > 1 { without_lock_wait(&lock) } else { lock };
     open.session.query_all_within(&format!("{}; {lock}", divided.start.begin), OWN_WRITE_TIMEOUT).await?;
-    let among = format!("{condition} AND {}", parts.one_of(parts.shown.as_deref(), keys));
+    let among = format!("{condition} AND {}", chunks.one_of(chunks.shown.as_deref(), keys));
     let matching = Vec::from_iter(matching_keys(cx, open, divided, &among).await?);
     let mut outcome = Outcome::default();
     let mut fingerprints = Vec::new();
     if !matching.is_empty() {
-        divided.copy_first(open, |parts, sql| parts.statement_on(sql, &matching)).await?;
+        divided.copy_first(open, |chunks, sql| chunks.statement_on(sql, &matching)).await?;
         open.row_count = divided.row_count;
-        let sql = parts.statement_on(&statement.execute, &matching);
+        let sql = chunks.statement_on(&statement.execute, &matching);
         outcome = open.execute_narrowed(&statement.execute, &sql, needs_session_state(statement)).await?;
         if let Some(recorder) = &divided.recorder {
             fingerprints =
-                recorder.fingerprints(&mut open.session, &parts.one_of(None, &matching), &BTreeSet::new()).await?;
+                recorder.fingerprints(&mut open.session, &chunks.one_of(None, &matching), &BTreeSet::new()).await?;
         }
     }
     if outcome.affected_rows == 0 {

@@ -69,7 +69,7 @@ impl<'a> Copier<'a> {
             postponed: Postponed::default(),
             keeps_order,
             next_start: Instant::now(),
-            ranges: Ranges::of(&mut main.session, &table.rows.parts).await?,
+            ranges: Ranges::of(&mut main.session, &table.rows.chunks).await?,
             throttle: Throttle::new().writing_to(&table.table.database),
             main,
         })
@@ -79,7 +79,7 @@ impl<'a> Copier<'a> {
     pub(crate) async fn copy_all(mut self, cx: &mut Context<'_>) -> Result<(), ClusterError> {
         let (marks, session) = (Marks::of(cx, self.table.statement).await?, &mut self.main.session);
         if marks.read(session).await?.is_none()
-            && let Some(last) = last_key(session, &self.table.rows.parts).await?
+            && let Some(last) = last_key(session, &self.table.rows.chunks).await?
         {
             marks.begin(session, Some(&last)).await?;
         }
@@ -99,7 +99,7 @@ impl<'a> Copier<'a> {
         // All chunks share one NOW(), as the rows of one ALTER TABLE would.
         let set_clock = format!("SET SESSION timestamp = {}", mark.began);
         self.main.session.query(&set_clock).await?;
-        let expected = estimated_rows(&mut self.main.session, &self.table.rows.parts).await?;
+        let expected = estimated_rows(&mut self.main.session, &self.table.rows.chunks).await?;
         let (started, mut marked) = (Instant::now(), Instant::now());
         let (mut rows, rows_before) = (mark.changed, mark.changed);
         let commit = marks.time_commit(&mut self.main.session).await?;
@@ -256,7 +256,7 @@ impl<'a> Copier<'a> {
         mut last: Option<Key>,
     ) -> Result<(), ClusterError> {
         if last.is_none() {
-            last = last_key(&mut self.main.session, &self.table.rows.parts).await?;
+            last = last_key(&mut self.main.session, &self.table.rows.chunks).await?;
         }
         if let Some(last) = last {
             let time = ChunkTime::new(cx.plan.policy.max_stall, self.main.session.round_trip()).for_copy();

@@ -28,39 +28,39 @@ pub(super) async fn run(
     open: &mut MigrationSession,
     scope: &Scope<'_>,
 ) -> Result<(), ClusterError> {
-    let &Scope { statement, parts, .. } = scope;
+    let &Scope { statement, chunks, .. } = scope;
     let is_needed = statement.rows().is_some_and(|rows| rows.trial == Trial::Complete);
     if !is_needed && !leaves_no_trace(&mut cx.nodes, cx.plan, statement).await? {
         return Ok(());
     }
-    let Some(last) = last_key(&mut open.session, parts).await? else { return Ok(()) };
+    let Some(last) = last_key(&mut open.session, chunks).await? else { return Ok(()) };
     let mut walk = Box::pin(scope.walk(&mut cx.nodes, cx.plan, open, (None, last))).await?;
     let (row_count, mut throttle) = (open.row_count, Throttle::new());
     let chunk_start = ChunkStart::of(open, scope, cx.nodes.speller.home());
     let mut progress =
-        ScanProgress::new(statement.index, ScanKind::Trial, estimated_rows(&mut open.session, parts).await?, 0);
+        ScanProgress::new(statement.index, ScanKind::Trial, estimated_rows(&mut open.session, chunks).await?, 0);
     let suspects = chunks_that_may_fail(&mut cx.nodes, cx.plan, open, scope).await?;
     let new_keys = Box::pin(NewKeys::prepare(&mut cx.nodes, cx.plan, open, scope)).await?;
     let (mut rows, mut count) = (0, Count::default());
-    if !parts.fails_alike {
+    if !chunks.fails_alike {
         cx.run.reporter.report_waiting(&format!(
             "Trial run of statement {}, which is rolled back: it looks for errors before any row changes.",
             statement.index
         ));
     }
-    while !(walk.is_done() || parts.fails_alike && count.matched > 0) {
+    while !(walk.is_done() || chunks.fails_alike && count.matched > 0) {
         let end = walk.next_end(&mut open.session).await?;
         let sql = suspects.statement(&statement.execute, walk.last_done_key(), &end);
         let began = Instant::now();
         let tried = async {
             let locked = chunk_start.send("", &mut open.session, &walk, &end).await?;
             if let Some(insert) = scope.copied_first {
-                send_copy(open, insert, |parts, sql| parts.statement(sql, walk.last_done_key(), &end)).await?;
+                send_copy(open, insert, |chunks, sql| chunks.statement(sql, walk.last_done_key(), &end)).await?;
             }
             let outcome = open.execute_narrowed(&statement.execute, &sql, needs_session_state(statement)).await?;
             count.add(&outcome);
             if let Some(new_keys) = &new_keys {
-                new_keys.collect(&mut open.session, &parts.range(None, walk.last_done_key(), &end)).await?;
+                new_keys.collect(&mut open.session, &chunks.range(None, walk.last_done_key(), &end)).await?;
             }
             Ok::<_, ClusterError>(locked.unwrap_or(outcome.affected_rows))
         }
@@ -95,16 +95,16 @@ async fn chunks_that_may_fail(
     open: &MigrationSession,
     scope: &Scope<'_>,
 ) -> Result<Chunks, ClusterError> {
-    let (mut parts, statement) = (scope.parts.clone(), scope.statement);
+    let (mut chunks, statement) = (scope.chunks.clone(), scope.statement);
     // Another character set would misread the names of columns.
-    if !parts.fails_alike && open.reads_utf8() && statement.rows().is_some_and(|rows| !rows.fires_triggers) {
-        let table = definition(nodes.writer_observer().await?, &parts.table).await?;
+    if !chunks.fails_alike && open.reads_utf8() && statement.rows().is_some_and(|rows| !rows.fires_triggers) {
+        let table = definition(nodes.writer_observer().await?, &chunks.table).await?;
         if let Some(may_fail) = rows_that_may_fail(&statement.execute, dialect_of(plan, statement), &table) {
-            parts.only_where =
-                Some(parts.only_where.into_iter().fold(may_fail, |all, more| format!("{more} AND {all}")));
+            chunks.only_where =
+                Some(chunks.only_where.into_iter().fold(may_fail, |all, more| format!("{more} AND {all}")));
         }
     }
-    Ok(parts)
+    Ok(chunks)
 }
 
 /// Whether a trial run is safe: ROLLBACK undoes all of it, and chunks fail independently. Sequence and AUTO_INCREMENT numbers are

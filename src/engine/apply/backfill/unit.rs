@@ -30,7 +30,7 @@ impl<'a> Unit<'a> {
         };
         // `SET autocommit`, which may commit, has no step.
         let is_inside = |it: &&PlannedStatement| {
-            matches!(it.effect.kind, Kind::Query | Kind::Do | Kind::Set)
+            matches!(it.effect.kind, Kind::Query | Kind::Show | Kind::Do | Kind::Set)
                 && !it.touches_cluster()
                 && !it.source.steps.is_empty()
         };
@@ -40,7 +40,7 @@ impl<'a> Unit<'a> {
 
     /// The work of the last statement, if the unit can run in chunks along its key.
     pub(super) fn divisible(self) -> Option<&'a RowWork> {
-        self.last.rows().filter(|rows| (self.statements.len() == 1 || rows.archives) && rows.parts.is_some())
+        self.last.rows().filter(|rows| (self.statements.len() == 1 || rows.archives) && rows.chunks.is_some())
     }
 
     /// The INSERT .. SELECT of an archiving.

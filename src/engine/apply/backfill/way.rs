@@ -157,9 +157,9 @@ async fn way_past_clients<'a>(
 async fn is_quick(cx: &Context<'_>, open: &mut MigrationSession, unit: Unit<'_>) -> bool {
     let mut examined = 0u64;
     for statement in unit.statements.iter().filter(|it| it.rows().is_some_and(|rows| !rows.lists_its_rows())) {
-        let (sql, parts) =
-            ((&*statement.execute, dialect_of(cx.plan, statement)), statement.rows().and_then(|it| it.parts.as_ref()));
-        let explained = rows_examined(&mut open.session, sql, &statement.effect.tables, parts).await;
+        let (sql, chunks) =
+            ((&*statement.execute, dialect_of(cx.plan, statement)), statement.rows().and_then(|it| it.chunks.as_ref()));
+        let explained = rows_examined(&mut open.session, sql, &statement.effect.tables, chunks).await;
         examined = examined.saturating_add(explained.or(statement.estimate.rows).unwrap_or(u64::MAX));
     }
     !unit.work().any(|rows| rows.large)

@@ -90,7 +90,7 @@ async fn send_transaction(
 /// reads, or a copy that leaves out the rows of clients, and one snapshot for the fingerprints of a tool's fill.
 pub(super) fn begin_sql(cx: &Context<'_>, marks: &Marks, unit: Unit<'_>, needs_mark: bool) -> String {
     let needs_locks = |rows: &RowWork| {
-        rows.archives || rows.locks_source && rows.parts.as_ref().is_some_and(|parts| parts.only_where.is_some())
+        rows.archives || rows.locks_source && rows.chunks.as_ref().is_some_and(|chunks| chunks.only_where.is_some())
     };
     let level = if cx.request.fill.is_some() || unit.work().any(needs_locks) { REPEATABLE_READ_SQL } else { "" };
     let mark = if needs_mark { format!("; {}", marks.begin_sql(None)) } else { String::new() };
@@ -130,11 +130,11 @@ async fn send_statement(
     open: &mut MigrationSession,
     statement: &PlannedStatement,
 ) -> Result<Outcome, ClusterError> {
-    let Some(parts) = statement.rows().and_then(|rows| rows.parts.as_ref()) else {
+    let Some(chunks) = statement.rows().and_then(|rows| rows.chunks.as_ref()) else {
         return open.execute(&statement.execute, needs_session_state(statement)).await;
     };
     let filled = fill_partly_written_rows(plan, open, statement, Extent::All).await?;
-    let sql = parts.unchunked_statement(&statement.execute);
+    let sql = chunks.unchunked_statement(&statement.execute);
     let outcome = open.execute_narrowed(&statement.execute, &sql, needs_session_state(statement)).await?;
     Ok(Outcome { affected_rows: outcome.affected_rows + filled, ..outcome })
 }

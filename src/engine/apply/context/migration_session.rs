@@ -176,10 +176,16 @@ impl MigrationSession {
         sql
     }
 
+    /// What an expression such as `LASTVAL(s)` gives now.
+    pub(crate) async fn last_value(&mut self, expression: &str) -> Result<Option<i64>, ClusterError> {
+        let rows = self.query_narrowed(expression, &format!("SELECT CAST({expression} AS SIGNED) LIMIT 1")).await?;
+        Ok(rows.scalar::<Option<i64>>()?.flatten())
+    }
+
     /// No statement can set the last value of a sequence, so a new session cannot get it back.
     async fn refuse_lost_sequence_value(&mut self, sql: &str) -> Result<(), ClusterError> {
         for value in last_sequence_values(sql, self.dialect) {
-            if self.query_narrowed(value, &format!("SELECT {value} IS NULL LIMIT 1")).await?.scalar()? == Some(true) {
+            if self.last_value(value).await?.is_none() {
                 return Err(lost_sequence_value_error(value, "the run's earlier session"));
             }
         }

@@ -230,7 +230,7 @@ impl Replayer<'_> {
             let kept = Vec::from_iter(columns.filter(|(_, cell)| !cell.is_default).map(|(name, _)| name));
             for update in &self.replay.updates {
                 if let Some(rest) = without_assignments(&update.sql, self.open.dialect, &kept) {
-                    self.open.execute_narrowed(&update.sql, &update.parts.statement_on(&rest, row), false).await?;
+                    self.open.execute_narrowed(&update.sql, &update.chunks.statement_on(&rest, row), false).await?;
                 }
             }
         }
@@ -251,7 +251,7 @@ impl Replayer<'_> {
             self.open.session.execute(&sql, None).await?;
         }
         for update in self.replay.updates.iter().filter(|_| !there.is_empty()) {
-            self.open.execute_narrowed(&update.sql, &update.parts.statement_on(&update.sql, there), false).await?;
+            self.open.execute_narrowed(&update.sql, &update.chunks.statement_on(&update.sql, there), false).await?;
         }
         Ok(())
     }

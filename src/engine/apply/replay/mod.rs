@@ -78,7 +78,7 @@ impl<'a> Replayer<'a> {
     pub(crate) async fn open(cx: &mut Context<'_>, watch: &'a Watch, replay: &'a Replay) -> Result<Self, ClusterError> {
         let (plan, is_whole) = (cx.plan, replay.updates.iter().all(|update| !update.sql.is_empty()));
         let (Some(first), true) = (replay.updates.first(), is_whole) else { return Err(text_not_journaled_error()) };
-        let (source, target) = (&first.parts, replay.copies.as_deref().unwrap_or(&first.parts));
+        let (source, target) = (&first.chunks, replay.copies.as_deref().unwrap_or(&first.chunks));
         let observer = cx.nodes.writer_observer().await?;
         let source_table = definition(observer, &source.table).await?;
         let target_table = if source.table == target.table {

@@ -50,7 +50,7 @@ impl<'a> ScratchCopy<'a> {
         end: &[String],
     ) -> Result<Vec<Key>, ClusterError> {
         let range = self.target.range(None, after, end);
-        let in_range = |update: &ReplayedUpdate| update.parts.statement(&update.sql, after, end);
+        let in_range = |update: &ReplayedUpdate| update.chunks.statement(&update.sql, after, end);
         let found = match self.replay.copies {
             Some(_) => self.differing_when_inserted(open, &range, &in_range).await,
             None => self.when_updated(open, &range, &in_range, false).await,
@@ -59,7 +59,7 @@ impl<'a> ScratchCopy<'a> {
             return Ok(found);
         }
         let mut all = keys(&mut open.session, self.target, &format!("WHERE {range}")).await?;
-        if let Some(source) = self.replay.copies.as_ref().and(self.replay.updates.first()).map(|it| &it.parts) {
+        if let Some(source) = self.replay.copies.as_ref().and(self.replay.updates.first()).map(|it| &it.chunks) {
             all.extend(keys(&mut open.session, source, &format!("WHERE {}", source.range(None, after, end))).await?);
             all.sort();
             all.dedup();
@@ -73,7 +73,7 @@ impl<'a> ScratchCopy<'a> {
         open: &mut MigrationSession,
         keys: &[Key],
     ) -> Result<Vec<Key>, ClusterError> {
-        let on_keys = |update: &ReplayedUpdate| update.parts.statement_on(&update.sql, keys);
+        let on_keys = |update: &ReplayedUpdate| update.chunks.statement_on(&update.sql, keys);
         let found = self.when_updated(open, &self.target.one_of(None, keys), &on_keys, true).await;
         Ok(self.drop_after(&mut open.session, found).await?.unwrap_or_default())
     }

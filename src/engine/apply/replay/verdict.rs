@@ -118,7 +118,7 @@ pub(super) struct Judge {
 impl Judge {
     /// `filled` are the names of the columns that the backfill decides, and `answers` what the plan and `resume` say of rows that differ.
     pub(super) fn new(source: &Table, replay: &Replay, filled: &[&str], plan: &Plan, answers: Answers) -> Self {
-        let named = replay.updates.first().map(|first| named_columns(source, replay, &first.parts, plan.dialect()));
+        let named = replay.updates.first().map(|first| named_columns(source, replay, &first.chunks, plan.dialect()));
         let is_filled =
             |column: &&Column| replay.copies.is_none() && filled.iter().any(|it| same_name(it, &column.name));
         let (filled, read): (Vec<&Column>, Vec<&Column>) = named.into_iter().flatten().partition(is_filled);
@@ -126,7 +126,7 @@ impl Judge {
             let mut keys = source.foreign_keys.iter().filter(|key| key.changes_values());
             keys.any(|key| columns.iter().any(|it| key.columns.contains(&it.id)))
         };
-        let key = replay.updates.iter().take(1).flat_map(|first| &first.parts.key);
+        let key = replay.updates.iter().take(1).flat_map(|first| &first.chunks.key);
         let key = Vec::from_iter(key.filter_map(|part| source.column(&part.name)));
         let is_restamped = |column: &&Column| {
             let assigned = |sql| updated_columns(Verb::Update, sql, plan.dialect()).unwrap_or_default();

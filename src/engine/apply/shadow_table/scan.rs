@@ -24,7 +24,7 @@ pub(super) struct Scan<'a> {
     end: Key,
     /// The rows before the present range.
     pub(super) rows: u64,
-    parts: &'a Chunks,
+    chunks: &'a Chunks,
     dialect: Dialect,
     session: Session,
     throttle: Throttle,
@@ -43,16 +43,16 @@ impl<'a> Scan<'a> {
         kind: ScanKind,
         (after, rows): (Option<Key>, u64),
     ) -> Result<Self, ClusterError> {
-        let parts = &table.rows.parts;
+        let chunks = &table.rows.chunks;
         let mut session = open_snapshot_session(nodes, setup).await?;
-        let ranges = Ranges::of(&mut session, parts).await?.for_reading();
-        let expected = estimated_rows(&mut session, parts).await?;
+        let ranges = Ranges::of(&mut session, chunks).await?.for_reading();
+        let expected = estimated_rows(&mut session, chunks).await?;
         let mut walk = KeyWalk::new(ranges, ChunkSize::for_scan(session.round_trip()), after, Key::new());
         Ok(Self {
             end: walk.next_end(&mut session).await?,
             walk,
             rows,
-            parts,
+            chunks,
             dialect: plan.dialect(),
             session,
             throttle: Throttle::new(),
@@ -84,7 +84,7 @@ impl<'a> Scan<'a> {
 
     /// The rows of the present range.
     pub(super) async fn count(&mut self) -> Result<u64, ClusterError> {
-        let sql = format!("SELECT COUNT(*) FROM {} WHERE {}", self.parts.table.quoted(), self.range());
+        let sql = format!("SELECT COUNT(*) FROM {} WHERE {}", self.chunks.table.quoted(), self.range());
         Ok(self.ask(&sql).await?.scalar()?.unwrap_or(0))
     }
 
@@ -100,7 +100,7 @@ impl<'a> Scan<'a> {
     }
 
     pub(super) fn range(&self) -> String {
-        self.parts.open_range(None, self.after(), self.end())
+        self.chunks.open_range(None, self.after(), self.end())
     }
 
     /// Goes on to the next range, after one of so many `rows`. There must be one.

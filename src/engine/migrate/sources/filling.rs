@@ -112,12 +112,12 @@ impl Filling {
 
 /// `None` if the statement writes every row of its table.
 fn matching_keys_query(fill: &Fill, sent: &Sent) -> Option<String> {
-    let parts = &fill.replay.updates.last()?.parts;
+    let chunks = &fill.replay.updates.last()?.chunks;
     let rows = updated_rows_clause(&sent.sql, dialect_after(&sent.settings, fill.dialect))?;
-    let row = parts.shown.as_deref().map_or_else(String::new, |shown| quote_name(shown) + ".");
-    let is_total = parts.shown.is_none() && rows.ends_with(" WHERE (TRUE\n)");
+    let row = chunks.shown.as_deref().map_or_else(String::new, |shown| quote_name(shown) + ".");
+    let is_total = chunks.shown.is_none() && rows.ends_with(" WHERE (TRUE\n)");
     (!is_total)
-        .then(|| format!("SELECT {} {rows} LIMIT {}", parts.trigger_key_literals_sql(&row), MOST_COMPARED_ROWS + 1))
+        .then(|| format!("SELECT {} {rows} LIMIT {}", chunks.trigger_key_literals_sql(&row), MOST_COMPARED_ROWS + 1))
 }
 
 /// The statement has locked its rows, so their committed values still meet its condition.

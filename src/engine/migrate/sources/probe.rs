@@ -128,7 +128,7 @@ impl Probe<'_> {
     /// Whether a fill is small enough for fingerprints.
     pub(super) async fn may_fingerprint(&self, fill: &Fill) -> bool {
         let Some(first) = fill.replay.updates.first().filter(|_| !self.is_dry) else { return false };
-        let rows = self.ask(async |session| rows(session, &first.parts.table).await).await;
+        let rows = self.ask(async |session| rows(session, &first.chunks.table).await).await;
         // A further statement of a fill begins with a scan for the values of clients.
         let most = if self.is_hurried && fill.earlier.is_some() { MOST_ROWS_UNDER_LOCKS } else { MOST_FINGERPRINTS };
         rows.is_ok_and(|rows| rows <= most)

@@ -18,7 +18,7 @@ pub(crate) struct ChunkCandidate<'a> {
     sql: &'a str,
     dialect: Dialect,
     verb: Verb,
-    parts: &'a Chunks,
+    chunks: &'a Chunks,
     named: &'a [TableName],
     target: &'a TableName,
     definition: Arc<Table>,
@@ -30,7 +30,7 @@ impl<'a> ChunkCandidate<'a> {
         observer: &mut Session,
         (sql, dialect): (&'a str, Dialect),
         effect: &'a StatementEffect,
-        parts: &'a Chunks,
+        chunks: &'a Chunks,
     ) -> Result<Option<Self>, ClusterError> {
         let (Some(Head { verb, .. }), Some(target)) = (Head::read(sql, dialect), effect.names.first()) else {
             return Ok(None);
@@ -39,7 +39,7 @@ impl<'a> ChunkCandidate<'a> {
             return Ok(None);
         }
         let definition = definition(observer, target).await?;
-        Ok(Some(Self { sql, dialect, verb, parts, named: &effect.tables, target, definition }))
+        Ok(Some(Self { sql, dialect, verb, chunks, named: &effect.tables, target, definition }))
     }
 
     /// Objects if foreign keys pass the change on to rows that the statement reads, also through tables that it does not name.
@@ -62,7 +62,7 @@ impl<'a> ChunkCandidate<'a> {
             let mut ways = links.iter().filter(|link| lower(&link.child) == lower(table));
             match *table == self.target {
                 true => ways.any(|link: &Link| link.columns.iter().any(is_named)),
-                false => ways.count() > usize::from(self.parts.own_children.contains(table)),
+                false => ways.count() > usize::from(self.chunks.own_children.contains(table)),
             }
         };
         Ok(self.named.iter().find(is_undermined).map(|table| {
@@ -82,7 +82,7 @@ impl<'a> ChunkCandidate<'a> {
         if self.verb != Verb::Update {
             return Ok(None);
         }
-        for (key, query) in unique_handovers(self.sql, self.dialect, self.parts.shown.as_deref(), &self.definition) {
+        for (key, query) in unique_handovers(self.sql, self.dialect, self.chunks.shown.as_deref(), &self.definition) {
             if only_reads(session, &query, self.named).await
                 && ignore_server_error(session.ask(&query, patience).await)?.is_some_and(|rows| !rows.is_empty())
             {

@@ -24,15 +24,15 @@ pub(crate) const COUNT_TIMEOUT: Duration = Duration::from_secs(2);
 const UNCOUNTED_ROWS: u64 = 100;
 
 /// How many rows EXPLAIN expects a row change to examine. EXPLAIN evaluates functions, also those in views, so it is not asked
-/// if one could have side effects. Nor is it asked about a row that is named by the key of its `parts`.
+/// if one could have side effects. Nor is it asked about a row that is named by the key of its `chunks`.
 pub(crate) async fn rows_examined(
     session: &mut Session,
     (sql, dialect): (&str, Dialect),
     tables: &[TableName],
-    parts: Option<&Chunks>,
+    chunks: Option<&Chunks>,
 ) -> Option<u64> {
-    let is_lookup = |parts: &Chunks| Selection::of(sql, dialect).is_some_and(|it| it.finds_one_row(&parts.key));
-    if parts.filter(|parts| tables == std::slice::from_ref(&parts.table)).is_some_and(is_lookup) {
+    let is_lookup = |chunks: &Chunks| Selection::of(sql, dialect).is_some_and(|it| it.finds_one_row(&chunks.key));
+    if chunks.filter(|chunks| tables == std::slice::from_ref(&chunks.table)).is_some_and(is_lookup) {
         return Some(1);
     }
     if !only_reads(session, sql, tables).await {
@@ -111,10 +111,10 @@ impl Counter<'_> {
             Vec::from_iter(BTreeSet::from_iter(analysis.effect.tables.iter().chain(&analysis.mentions).cloned()));
         let (facts, sql) = (&analysis.backfill, (&*analysis.source.sql, analysis.dialect));
         let targets = facts.targets.max(1);
-        let parts = facts.rows.as_ref().and_then(|rows| rows.parts.as_ref());
-        let has_chunks = parts.is_some();
+        let chunks = facts.rows.as_ref().and_then(|rows| rows.chunks.as_ref());
+        let has_chunks = chunks.is_some();
         let row = RowBytes::of(analysis.data.weighs.iter().flatten().filter_map(|table| self.sizes.get(table)));
-        let examined = rows_examined(session, sql, &tables, parts).await.map(|rows| rows.saturating_mul(targets));
+        let examined = rows_examined(session, sql, &tables, chunks).await.map(|rows| rows.saturating_mul(targets));
 
         let is_undecided = !has_chunks || examined.is_some_and(|rows| (2..=MAX_ROWS_PER_TRANSACTION).contains(&rows));
         let weighed = is_undecided && row.may_hide_long_rows() && facts.matched.iter().any(MatchedRows::may_be_long);
@@ -207,9 +207,9 @@ impl Counter<'_> {
 
     /// What the run would object to the chunks of a statement.
     async fn objection(&self, session: &mut Session, analysis: &Analysis) -> Option<String> {
-        let (parts, sql) =
-            (analysis.backfill.rows.as_ref()?.parts.as_ref()?, (&*analysis.source.sql, analysis.dialect));
-        let candidate = ChunkCandidate::of(session, sql, &analysis.effect, parts).await.ok()??;
+        let (chunks, sql) =
+            (analysis.backfill.rows.as_ref()?.chunks.as_ref()?, (&*analysis.source.sql, analysis.dialect));
+        let candidate = ChunkCandidate::of(session, sql, &analysis.effect, chunks).await.ok()??;
         match candidate.cascades_into_source(session).await.ok()? {
             None => candidate.unique_handover_objection(session, self.patience()).await.ok()?,
             objection => objection,
