@@ -145,6 +145,9 @@ pub struct RowWork {
     /// Its chunks keep the session's isolation level: the migration has set one, or they read other rows than those that they write.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub own_isolation: bool,
+    /// The isolation level that the migration has set for this transaction alone.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub isolation: Option<String>,
     /// The statement copies rows into a table with foreign keys. It must lock what it reads, or a client could delete a parent
     /// before the copy of its row is stored.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -238,6 +241,11 @@ impl RowWork {
             true => format!("{done} It has yet to look for rows that clients have moved meanwhile."),
             false => format!("{done} The rest of its rows meet: {}", chunks.range(shown, Some(upto), last)),
         })
+    }
+
+    /// The statement that gives the next transaction the level of [`Self::isolation`].
+    pub(crate) fn isolation_sql(&self) -> Option<String> {
+        self.isolation.as_ref().map(|level| format!("SET TRANSACTION ISOLATION LEVEL {level}; "))
     }
 
     /// Whether this is a CALL or block whose statements commit one by one, as on a plain server. That is so where it has its own

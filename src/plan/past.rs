@@ -149,7 +149,7 @@ impl Past<'_> {
         let Some(analysis) = analyses.last() else { return Concerns::default() };
 
         let (index, after) = (analysis.index, history.columns(catalog));
-        let replays = if next.kind == SentKind::Schema { self.replays(analysis, history) } else { Vec::new() };
+        let replays = if next.kind == SentKind::Schema { self.replays(analysis) } else { Vec::new() };
         let change = |old: &SourceColumn| {
             let new = after.iter().find(|new| new.id == old.id);
             let is_emptied = history.exposed.iter().any(|(removed, _)| removed.for_good && old.is_in(removed));
@@ -259,7 +259,7 @@ impl Past<'_> {
 
     /// Of the watches that `apply` would end at a statement, those whose replay needs no record of the writes so far: it is
     /// computed again, or finds its rows by their NULL.
-    fn replays(&self, analysis: &Analysis, history: &RowHistory) -> Vec<LateWatch> {
+    fn replays(&self, analysis: &Analysis) -> Vec<LateWatch> {
         let late = |wanted: &WantedWatch| {
             let replayed = wanted.replay.as_ref().filter(|_| wanted.until == analysis.index)?;
             let finds_its_rows = match wanted.purpose {

@@ -546,6 +546,7 @@ impl<'c> StatementAnalyzer<'c> {
             transaction: self.transactions.of_statement,
             without_autocommit: self.transactions.of_statement.is_some() && self.session.autocommit.is_off,
             own_isolation: self.session.sets_isolation,
+            isolation: self.transactions.level_of_statement.map(str::to_owned),
             routine,
             ..RowWork::default()
         });

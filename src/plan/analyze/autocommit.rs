@@ -117,6 +117,28 @@ mod tests {
     }
 
     #[test]
+    fn an_isolation_level_without_session_holds_for_one_transaction() {
+        for (sql, expected) in [
+            ("LEVEL; ROW; ROW", "+-"),
+            ("LEVEL; SET @a = 1; BEGIN; ROW; ROW; COMMIT AND CHAIN; ROW; COMMIT; ROW", "+++-"),
+            ("SET autocommit = 0; LEVEL; SELECT id FROM t; ROW; COMMIT; ROW; COMMIT", "+-"),
+            ("LEVEL; SELECT id FROM t; ROW", "-"),
+            ("LEVEL; ALTER TABLE u ADD c INT; ROW", "-"),
+            ("LEVEL; SET SESSION TRANSACTION ISOLATION LEVEL SERIALIZABLE; ROW", "-"),
+        ] {
+            let sql = sql.replace("LEVEL;", "set transaction isolation level read committed;");
+            let plan = plan(&sql.replace("ROW", "INSERT INTO t (id) VALUES (1)"));
+            let levels = plan.statements.iter().filter_map(|it| it.rows()).map(|rows| rows.isolation.as_deref());
+            assert_eq!(
+                String::from_iter(levels.map(|it| if it == Some("READ COMMITTED") { '+' } else { '-' })),
+                expected,
+                "{sql}"
+            );
+        }
+        assert_eq!(transactions("BEGIN; SET TRANSACTION ISOLATION LEVEL SERIALIZABLE; ROW; COMMIT"), "!a");
+    }
+
+    #[test]
     fn transactions_end_where_a_server_ends_them() {
         const TEMPORARY: &str = "CREATE TEMPORARY TABLE x (id INT PRIMARY KEY)";
         for (sql, expected) in [

@@ -39,6 +39,8 @@ const MAINTENANCE: &[Kind] = &[
     Kind::UninstallSoname,
 ];
 
+const SENT_QUERY: &str = "It changes no row. It runs in the migration's session.";
+
 /// Classifies a statement. `text` is the SQL that it was parsed from.
 pub fn role(statement: &Statement, text: &str, dialect: Dialect) -> StatementRole {
     let refused = |why: Option<Reason>| why.map(StatementRole::Unsupported);
@@ -57,6 +59,7 @@ pub fn role(statement: &Statement, text: &str, dialect: Dialect) -> StatementRol
         )),
         Class::Ddl => refused(refuse_switch_in_program(statement.kind, text, dialect)).unwrap_or(StatementRole::Change),
         Class::Admin if MAINTENANCE.contains(&statement.kind) => StatementRole::Change,
+        Class::Admin if is_sent_query(statement.kind, text, dialect) => StatementRole::LeftOut(SENT_QUERY),
         Class::Session => match (&statement.kind, &statement.body) {
             (Kind::Use, _) => StatementRole::LeftOut("The statements after it are planned with this database."),
             (Kind::Deallocate, _) => StatementRole::LeftOut("What was prepared is sent as a statement of its own."),
@@ -69,6 +72,9 @@ pub fn role(statement: &Statement, text: &str, dialect: Dialect) -> StatementRol
             )
             .unwrap_or(StatementRole::Session),
             (Kind::Set, _) if sets_session_isolation(text, dialect) => StatementRole::Session,
+            (Kind::Set, _) if next_isolation(text, dialect).is_some() => {
+                StatementRole::LeftOut("The next transaction begins with this isolation level.")
+            }
             (Kind::Set, _) => StatementRole::Unsupported(setting_refused(
                 "This SET may affect schema changes in an unknown way. Leave it out, or write each setting in a SET of \
                  its own.",
@@ -97,9 +103,7 @@ pub fn role(statement: &Statement, text: &str, dialect: Dialect) -> StatementRol
                 None if sets_variables(text, dialect) => {
                     refused(refuse_side_effect(text, dialect)).unwrap_or(StatementRole::Session)
                 }
-                None if is_sent_query(statement.kind, text, dialect) => {
-                    StatementRole::LeftOut("It changes no row. It runs in the migration's session.")
-                }
+                None if is_sent_query(statement.kind, text, dialect) => StatementRole::LeftOut(SENT_QUERY),
                 None => StatementRole::LeftOut("It concerns one node only, and is not sent."),
             }
         }
@@ -120,6 +124,7 @@ pub(super) fn is_sent_query(kind: Kind, text: &str, dialect: Dialect) -> bool {
     let left_out: &[&str] = match kind {
         Kind::Query | Kind::Do => &["GET_LOCK", "RELEASE_LOCK", "RELEASE_ALL_LOCKS"],
         Kind::Show => &["WARNINGS", "ERRORS"],
+        Kind::CheckTable | Kind::ChecksumTable => &[],
         _ => return false,
     };
     !sql::tokens(text, dialect).iter().any(|it| it.is_any(text, left_out))
@@ -158,7 +163,8 @@ const NON_FUNCTION_WORDS: &[&str] = &[
 /// More words that can precede `(` without being a function call: keywords of other statements, and type names.
 #[rustfmt::skip]
 const MORE_NON_FUNCTION_WORDS: &[&str] = &[
-    "against", "bigint", "case", "columns", "datetime", "dec", "decimal", "div", "double", "except", "float", "group",
+    "against", "analyse", "bigint", "case", "columns", "datetime", "dec", "decimal", "div", "double", "except", "float",
+    "group", "intersect", "minus", "name_const",
     "if", "in", "index", "int", "interval", "is", "key", "limit", "match", "nchar", "numeric", "partition", "regexp",
     "rlike", "row", "set", "signed", "table", "unsigned", "update", "value", "varbinary", "varchar", "with", "xor",
 ];
@@ -274,10 +280,19 @@ fn refuse_writing_query(text: &str, dialect: Dialect) -> Option<Reason> {
 }
 
 /// Whether this is `SET SESSION TRANSACTION ISOLATION LEVEL`, and nothing more.
-pub(super) fn sets_session_isolation(text: &str, dialect: Dialect) -> bool {
+pub(in crate::plan) fn sets_session_isolation(text: &str, dialect: Dialect) -> bool {
     const WORDS: [&str; 5] = ["SET", "SESSION", "TRANSACTION", "ISOLATION", "LEVEL"];
     let tokens = sql::tokens(text, dialect);
     (6..=7).contains(&tokens.len()) && tokens.iter().zip(WORDS).all(|(token, word)| token.is_word(text, word))
+}
+
+/// The level of a `SET TRANSACTION ISOLATION LEVEL` without SESSION, which holds for one transaction.
+pub(in crate::plan) fn next_isolation(text: &str, dialect: Dialect) -> Option<&'static str> {
+    const LEVELS: [&str; 4] = ["READ COMMITTED", "READ UNCOMMITTED", "REPEATABLE READ", "SERIALIZABLE"];
+    let words =
+        Vec::from_iter(sql::tokens(text, dialect).iter().map(|word| word.text(text).to_ascii_uppercase())).join(" ");
+    let level = words.strip_prefix("SET TRANSACTION ISOLATION LEVEL ")?;
+    LEVELS.into_iter().find(|known| *known == level)
 }
 
 fn setting_refused(text: impl Into<String>) -> Reason {

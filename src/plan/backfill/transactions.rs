@@ -7,9 +7,10 @@ use crate::ddl::Reason;
 use crate::ddl::ast::{Body, Kind, Statement};
 use crate::ddl::model::{BaseType, Catalog, Column};
 use crate::dml::{
-    Change, Chunks, MatchedRows, Name, READS_ITSELF, Verb, change, check_own_reads, chunks, grouped_joins,
+    Change, Chunks, MatchedRows, Name, READS_ITSELF, SessionUse, Verb, change, check_own_reads, chunks, grouped_joins,
     inserts_missing_rows, reads_of_own_children,
 };
+use crate::plan::analyze::role::{next_isolation, sets_session_isolation};
 use crate::plan::facts::TableName;
 use crate::plan::{Analysis, Level, Need, Right, StatementRole, When};
 use crate::reason_code::ReasonCode;
@@ -22,6 +23,10 @@ pub(crate) struct Transactions {
     pub(crate) of_statement: Option<usize>,
     /// The statement number of the open BEGIN. While `autocommit` is off, that of the transaction's first query or row change.
     begun: Option<usize>,
+    /// The isolation level that the migration has set for the open transaction alone, or for the next one.
+    level: Option<&'static str>,
+    /// That level, if it holds for the last statement.
+    pub(crate) level_of_statement: Option<&'static str>,
     /// `autocommit` is off.
     manual: bool,
     /// LOCK TABLES is in force. Only then does UNLOCK TABLES commit.
@@ -47,7 +52,19 @@ impl Transactions {
         role: &StatementRole,
         index: usize,
     ) -> Option<Reason> {
-        self.of_statement = None;
+        (self.of_statement, self.level_of_statement) = (None, self.level);
+        let is_open = self.begun.is_some();
+        if tree.kind == Kind::Set
+            && let Some(level) = next_isolation(text, dialect)
+        {
+            self.level = Some(level);
+            let why = "A server rejects it inside a transaction. Put it before BEGIN.";
+            return is_open.then(|| Reason::new(ReasonCode::SettingRefused, why));
+        }
+        // Under autocommit, each statement on a table is a transaction.
+        let is_own_transaction = || *role == StatementRole::Rows || SessionUse::of(text, dialect).reads_tables;
+        self.level
+            .take_if(|_| !is_open && (sets_session_isolation(text, dialect) || !self.manual && is_own_transaction()));
         let is_temporary = matches!(&tree.body, Body::CreateTable(it) if it.temporary)
             || matches!(&tree.body, Body::Drop(it) if it.temporary);
         match (role, tree.kind) {
@@ -76,6 +93,7 @@ impl Transactions {
             }
             // A query may lock the rows that a later statement changes.
             (_, Kind::Query | Kind::Do) if self.manual => self.begun = self.begun.or(Some(index)),
+            (_, Kind::CheckTable) => self.end(),
             (_, Kind::UnlockTables) if !self.has_locks => {}
             (_, kind @ (Kind::LockTables | Kind::UnlockTables)) => {
                 self.end();
@@ -93,7 +111,9 @@ impl Transactions {
         let chains = words.windows(2).any(|two| two[0].is_word(text, "AND") && two[1].is_word(text, "CHAIN"));
         let begins = starts_with(&["BEGIN", "START"]) || chains;
         if begins || starts_with(&["COMMIT", "ROLLBACK"]) {
+            let level = self.level.filter(|_| chains || begins && self.begun.is_none());
             self.end();
+            self.level = level;
             self.has_locks &= !begins;
             self.begun = (begins && !self.manual).then_some(index);
         }
@@ -107,7 +127,7 @@ impl Transactions {
     }
 
     fn end(&mut self) {
-        (self.begun, self.pending, self.is_divided) = (None, None, false);
+        (self.begun, self.pending, self.level, self.is_divided) = (None, None, None, false);
     }
 
     fn changes_only_temporary_tables(&self, text: &str, dialect: Dialect) -> bool {

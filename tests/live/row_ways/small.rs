@@ -21,6 +21,7 @@ pub fn tests() -> Vec<Test> {
         test!(Full, a_query_that_fails_before_the_commit_undoes_its_transaction),
         test!(Full, without_autocommit_the_first_query_begins_the_transaction),
         test!(Full, a_connection_in_utf32_changes_rows),
+        test!(Full, a_transaction_gets_its_own_isolation_level),
     ]
 }
 
@@ -171,6 +172,22 @@ async fn without_autocommit_the_first_query_begins_the_transaction() -> Result<(
     holder.disconnect().await.unwrap();
     assert!(locked.is_err_and(|error| error.to_string().contains("1205")), "the query holds no lock");
     assert_eq!(run.end(), 0);
+    Ok(())
+}
+
+async fn a_transaction_gets_its_own_isolation_level() -> Result<(), Error> {
+    const SQL: &str = "SET TRANSACTION ISOLATION LEVEL READ COMMITTED; UPDATE person SET n = 7; CHECK TABLE person";
+    let sandbox = shared().await;
+    let config = load(&sandbox, PEOPLE).await?;
+    let holder = holder(&sandbox, "person WHERE id = 2").await?;
+    let run = start(&config, SQL, &[]);
+    until_a_row_is_awaited(&sandbox).await;
+    let waiting = "SELECT trx_isolation_level FROM information_schema.innodb_trx WHERE trx_state = 'LOCK WAIT'";
+    // InnoDB refreshes that table only after 0.1 s without a read.
+    tokio::time::sleep(std::time::Duration::from_millis(150)).await;
+    let level = sandbox.nodes()[0].value(waiting).await?;
+    holder.disconnect().await.unwrap();
+    assert_eq!((level.as_deref(), run.end()), (Some("READ COMMITTED"), 0));
     Ok(())
 }
 

@@ -28,6 +28,9 @@ use crate::plan::{Plan, PlannedStatement};
 /// clients on other nodes would keep aborting it, and for which INSERTs would wait. Any other needs the locks of the session's level.
 fn begin_sql(statement: &PlannedStatement) -> String {
     let level = match statement.rows() {
+        Some(rows) if let Some(level) = rows.isolation_sql().filter(|_| !rows.archives) => {
+            return format!("{level}{BEGIN_SQL}");
+        }
         Some(rows) if rows.own_isolation => "",
         Some(rows) if rows.locks_source => REPEATABLE_READ_SQL,
         _ => "SET TRANSACTION ISOLATION LEVEL READ COMMITTED; ",

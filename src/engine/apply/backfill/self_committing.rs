@@ -5,7 +5,7 @@ use super::{Count, check_wsrep_on, needs_session_state, report_started};
 use crate::cluster::{ClusterError, Session};
 use crate::engine::apply::context::Context;
 use crate::engine::apply::context::migration_session::MigrationSession;
-use crate::plan::PlannedStatement;
+use crate::plan::{PlannedStatement, RowWork};
 
 /// No progress mark can commit with its rows, so it is never started twice.
 pub(super) async fn run(
@@ -34,6 +34,9 @@ pub(super) async fn run(
         }
         if at == 0 {
             marks.begin(&mut open.session, None).await?;
+            if let Some(level) = statement.rows().and_then(RowWork::isolation_sql) {
+                open.session.query(&level).await?;
+            }
             if without_autocommit {
                 open.session.query("SET SESSION autocommit = 0").await?;
             } else if statement.rows().is_some_and(|rows| rows.transaction.is_some()) {

@@ -30,7 +30,7 @@ impl<'a> Unit<'a> {
         };
         // `SET autocommit`, which may commit, has no step.
         let is_inside = |it: &&PlannedStatement| {
-            matches!(it.effect.kind, Kind::Query | Kind::Show | Kind::Do | Kind::Set)
+            matches!(it.effect.kind, Kind::Query | Kind::Show | Kind::ChecksumTable | Kind::Do | Kind::Set)
                 && !it.touches_cluster()
                 && !it.source.steps.is_empty()
         };

@@ -86,13 +86,15 @@ async fn send_transaction(
 
 /// The request that begins the transaction, and inserts its progress mark if it `needs_mark`.
 ///
-/// It has the session's isolation level. Only what the run has made of a statement may need more: locks on all that an archiving
+/// It has the migration's isolation level. Only what the run has made of a statement may need more: locks on all that an archiving
 /// reads, or a copy that leaves out the rows of clients, and one snapshot for the fingerprints of a tool's fill.
 pub(super) fn begin_sql(cx: &Context<'_>, marks: &Marks, unit: Unit<'_>, needs_mark: bool) -> String {
     let needs_locks = |rows: &RowWork| {
         rows.archives || rows.locks_source && rows.chunks.as_ref().is_some_and(|chunks| chunks.only_where.is_some())
     };
-    let level = if cx.request.fill.is_some() || unit.work().any(needs_locks) { REPEATABLE_READ_SQL } else { "" };
+    let own_level = unit.first.rows().and_then(RowWork::isolation_sql).unwrap_or_default();
+    let level =
+        if cx.request.fill.is_some() || unit.work().any(needs_locks) { REPEATABLE_READ_SQL } else { &own_level };
     let mark = if needs_mark { format!("; {}", marks.begin_sql(None)) } else { String::new() };
     format!("{level}{BEGIN_SQL}{mark}")
 }
