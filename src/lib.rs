@@ -28,6 +28,7 @@ mod ordering;
 pub mod plan;
 pub mod quirk;
 pub mod reason_code;
+mod repetition;
 pub mod report;
 pub mod run;
 mod server_error;

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 #[rustfmt::skip]
 const CORE: &[&str] = &[
     "consent", "ddl", "dml", "event", "failure", "groups", "lint", "migration", "ordering", "plan", "quirk", "reason_code",
-    "report", "run", "server_error", "sql", "stored", "text", "upgrade", "usage", "verify", "wanted", "wsrep_status",
+    "repetition", "report", "run", "server_error", "sql", "stored", "text", "upgrade", "usage", "verify", "wanted", "wsrep_status",
 ];
 
 /// Each ignorant of the others. All of them may read `config`'s types, `ciphers`, `join`, `retry`, and speak through `wire`.

@@ -34,7 +34,9 @@ pub(crate) use dry_run::{Throwaway, Trial, TriedWrite};
 pub(crate) use refused::Refused;
 use refused::RefusedStatements;
 pub(crate) use run_once::Write;
-use run_once::{Answer, Doubt, EarlyCommit, MemoryIndex, RunOnce};
+use run_once::{Doubt, EarlyCommit, MemoryIndex, RunOnce};
+
+use crate::repetition::Answer;
 use sizes::Sizes;
 pub(crate) use sizes::TableSize;
 pub(crate) use write_set::{Stall, WriteSet};
@@ -173,8 +175,6 @@ pub struct Seen {
     pub databases: BTreeSet<String>,
     /// A client has run a procedure or a block, whose statements are not seen.
     pub any_call: bool,
-    /// A statement has failed on its rows or was refused as written, so somebody may repair values before the next start.
-    pub met_bad_rows: bool,
     /// What the clients have logged in with. `None` for a login by another plugin than `mysql_native_password`.
     logins: Vec<Option<PasswordProof>>,
     /// What the framework needs after a failed migration, if it was recognised.
@@ -307,12 +307,6 @@ impl EndpointState {
 
     fn note_call(&self) {
         locked(&self.seen).any_call = true;
-    }
-
-    fn note_error(&self, code: u16) {
-        // A duplicate, a NULL, a missing parent or child, a value that does not fit, a CHECK, a SIGNAL, and our own refusal.
-        const OF_ROWS: [u16; 14] = [1062, 1048, 1138, 1364, 1451, 1452, 1264, 1265, 1292, 1366, 1406, 4025, 1644, 1845];
-        locked(&self.seen).met_bad_rows |= OF_ROWS.contains(&code);
     }
 
     /// Waits while nothing new may begin.

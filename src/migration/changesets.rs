@@ -49,6 +49,7 @@ impl Text {
                     is_skipped: head.is_skipped || ignored.iter().any(is_ignored),
                     runs_always: head.runs_always,
                     runs_on_change: head.runs_on_change,
+                    commits_each: head.commits_each,
                     range,
                 }),
                 ..self.clone()

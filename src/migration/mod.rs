@@ -44,6 +44,7 @@ use self::framework::layout::{self, Layout, Section};
 use self::framework::lines::{self, Line};
 pub(crate) use self::framework::own_tables::{VERSION_TABLES, is_framework_table, repair_step};
 use self::framework::placeholder::{Placeholders, Scene};
+pub(crate) use self::framework::transaction::SharedTransaction;
 pub use self::framework::{Evidence, Framework, Reading};
 use self::framework::{flyway, liquibase, marks};
 pub(crate) use self::names::paths_it_would_undo;

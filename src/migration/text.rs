@@ -41,6 +41,8 @@ pub struct Changeset {
     pub(super) range: Range<usize>,
     pub(crate) runs_always: bool,
     pub(crate) runs_on_change: bool,
+    /// `runInTransaction:false`.
+    pub(super) commits_each: bool,
     /// Liquibase neither runs nor records it.
     pub(super) is_skipped: bool,
 }

@@ -91,6 +91,7 @@ pub(crate) use privileges::grants::like;
 pub(crate) use privileges::own_definer::note_implicit_definer;
 pub use privileges::{Level, Need, Right, When, needs};
 pub(crate) use quorum::stays_primary;
+pub(crate) use redact::RESULT_DIFFERS_MESSAGE;
 pub(crate) use retired::SHADOW_COLUMN_PREFIX;
 pub use retired::{HiddenColumn, RetiredCopy, RetiredMethod};
 pub(crate) use revert::{REVERT_TEXT_NAME, Revert, definitions_left_by};

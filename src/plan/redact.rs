@@ -7,6 +7,12 @@ use crate::ddl::ast::ClauseSummary;
 use crate::sql::secrets::{self, Secrets};
 use crate::sql::{has_literal, is_withheld, may_hold_secret, without_secrets};
 
+pub(in crate::plan) const NO_INVERSE_KEPT: &str = "It may hold a secret, so the journal keeps no inverse of it.";
+
+/// The error of a run in which a condition comes out differently than planned. SIGNAL allows 128 characters on old servers.
+pub(crate) const RESULT_DIFFERS_MESSAGE: &str =
+    "A condition has another answer now than in the plan. Run `schema abort`, and apply the rest anew";
+
 impl Plan {
     /// The plan as it may be shown: what may be a secret is left out of the statements' texts. It cannot be run.
     #[must_use]
@@ -59,7 +65,9 @@ impl Plan {
                 destroyed.loss.keep = None;
             }
             if let Some(way) = &mut statement.rollback {
-                way.sql = None;
+                if way.sql.take().is_some() {
+                    NO_INVERSE_KEPT.clone_into(&mut way.text);
+                }
             }
         }
         for statement in &mut plan.statements {
@@ -85,7 +93,8 @@ impl Plan {
         // Backwards, because only a later statement shows that a variable holds a secret.
         for StatementSource { sql, written, session, steps, .. } in self.statements.iter().rev().map(|it| &it.source) {
             let texts = session.iter().chain(steps.iter().map(|step| &step.sql)).chain(written).chain([sql]);
-            texts.rev().for_each(|sql| secrets::collect(sql));
+            // The run's own check hashes each prepared text, which does not make that a secret.
+            texts.rev().filter(|sql| !sql.contains(RESULT_DIFFERS_MESSAGE)).for_each(|sql| secrets::collect(sql));
         }
         let tables = self.statements.iter().flat_map(|it| it.effect.names.iter().chain(&it.effect.tables));
         let names = tables.flat_map(|name| [&name.database, &name.table]).chain(&self.nodes);
@@ -104,7 +113,7 @@ fn shadow_alters_mut(execution: &mut Execution) -> impl Iterator<Item = &mut Str
     tables.iter_mut().flat_map(|table| &mut table.alters)
 }
 
-fn must_withhold(statement: &PlannedStatement) -> bool {
+pub(in crate::plan) fn must_withhold(statement: &PlannedStatement) -> bool {
     // The inverse of `CONNECTION = ''` has the old password.
     let mut inverse = statement.rollback.iter().filter_map(|way| way.sql.as_deref());
     contains_secret(statement, is_withheld) || contains_secret(statement, may_hold_secret) && inverse.any(has_literal)

@@ -87,6 +87,7 @@ mod refusal_codes;
 #[path = "../refusal_fixtures.rs"]
 mod refusal_fixtures;
 mod releases;
+mod repetitions;
 mod report;
 mod restores;
 mod resume;
@@ -103,6 +104,7 @@ mod secrets;
 #[path = "../servers.rs"]
 mod servers;
 mod shadow_table;
+mod shifted_columns;
 mod shipped_scripts;
 mod sites;
 mod size_limits;
@@ -183,6 +185,8 @@ fn areas() -> Vec<Test> {
         releases::tests(),
         report::tests(),
         growth::tests(),
+        repetitions::tests(),
+        shifted_columns::tests(),
         restores::tests(),
         second_week::tests(),
         shipped_scripts::tests(),

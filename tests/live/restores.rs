@@ -19,6 +19,9 @@ pub fn tests() -> Vec<Test> {
         test!(Full, a_baseline_is_taken_back),
         test!(Full, a_stopped_run_is_not_continued_on_restored_rows),
         test!(Full, a_copy_from_the_middle_of_a_run_asks),
+        test!(Full, a_dump_from_the_middle_of_the_stopped_run_is_not_resumed),
+        test!(Full, a_file_that_drops_its_database_stays_applied),
+        test!(Full, our_table_misleads_no_file_and_does_not_outlast_a_run_without_effect),
         test!(Full, a_column_that_a_later_file_has_filled_is_not_reverted),
         test!(Full, a_fill_under_ansi_quotes_keeps_its_column),
         test!(Long, drawn_histories),
@@ -42,10 +45,10 @@ async fn sum(sandbox: &Sandbox) -> Result<String, Error> {
 const CENTS: (&str, &str) = ("1_cents.sql", "UPDATE price SET cents = cents * 100");
 const RAISE: (&str, &str) = ("2_raise.sql", "UPDATE price SET cents = cents + 1");
 
-struct Dump(tempfile::NamedTempFile);
+pub struct Dump(tempfile::NamedTempFile);
 
 impl Dump {
-    fn of(sandbox: &Sandbox, name: &str) -> Self {
+    pub fn of(sandbox: &Sandbox, name: &str) -> Self {
         let file = tempfile::NamedTempFile::new().unwrap();
         let mut dump = command("/usr/bin/mariadb-dump");
         dump.env("MYSQL_HOME", sandbox.nodes()[0].client_home()).args(["--skip-lock-tables", "--skip-add-locks", name]);
@@ -54,7 +57,7 @@ impl Dump {
     }
 
     /// Replaces the tables that the dump holds, and leaves the others.
-    async fn load(&self, sandbox: &Sandbox, name: &str) {
+    pub async fn load(&self, sandbox: &Sandbox, name: &str) {
         all_caught_up(sandbox).await;
         let mut client = command("/usr/bin/mariadb");
         client.env("MYSQL_HOME", sandbox.nodes()[1].client_home()).stdin(Stdio::from(self.0.reopen().unwrap()));
@@ -62,7 +65,7 @@ impl Dump {
         all_caught_up(sandbox).await;
     }
 
-    async fn restore(&self, sandbox: &Sandbox, name: &str) {
+    pub async fn restore(&self, sandbox: &Sandbox, name: &str) {
         database(sandbox, name).await;
         self.load(sandbox, name).await;
     }
@@ -154,8 +157,9 @@ async fn a_stopped_run_is_not_continued_on_restored_rows() -> Result<(), Error> 
     dump.load(&sandbox, "shop").await;
     assert_says(&schema(&sandbox, &["resume", "--yes"]).expect_code(3), &["as by a restore"]);
     let corrected = folder.write(CORRECTED);
-    in_shop(&sandbox, &["apply", &corrected]).expect_code(3).follow_next().expect_code(0);
-    assert_says(&in_shop(&sandbox, &["apply", &corrected]).expect_code(3), &["--accept partly-applied"]);
+    assert_says(&in_shop(&sandbox, &["apply", &corrected]).expect_code(3), &["as by a restore", "--accept run-again@"]);
+    schema(&sandbox, &["abort", "--yes"]).expect_code(0);
+    assert_says(&in_shop(&sandbox, &["apply", &corrected]).expect_code(3), &["as by a restore", "--accept run-again@"]);
     assert_eq!(sum(&sandbox).await?, "11");
     in_shop(&sandbox, &["apply", &corrected, "--accept=partly-applied"]).expect_code(0);
     assert_eq!(sum(&sandbox).await?, "2000");
@@ -180,6 +184,58 @@ async fn a_copy_from_the_middle_of_a_run_asks() -> Result<(), Error> {
     assert_eq!(sum(&sandbox).await?, "2000");
     let asked = schema(&sandbox, &["apply", "--database", "shop_clone", folder.path()]).expect_code(3);
     assert_says(&asked, &["a copy from the middle of run"]);
+    Ok(())
+}
+
+async fn a_dump_from_the_middle_of_the_stopped_run_is_not_resumed() -> Result<(), Error> {
+    let sandbox = shared().await;
+    prices(&sandbox).await?;
+    let folder = Folder::of(&[CENTS, ("2_more.sql", "INSERT INTO price VALUES (2, 900)")]);
+    folder.apply(&sandbox, &[ALL_NEW]).expect_code(6);
+    // A stopped run has the same rows in our table as one that has just begun.
+    by_hand(&sandbox, "UPDATE price SET cents = cents / 100; DELETE FROM price WHERE id = 2").await?;
+    let dump = Dump::of(&sandbox, "shop");
+    tokio::time::sleep(Duration::from_millis(1100)).await;
+    dump.restore(&sandbox, "shop").await;
+    let refused = folder.apply(&sandbox, &[ALL_NEW]).expect_code(3);
+    assert_says(&refused, &["was restored from a backup"]);
+    refused.follow_next().expect_code(0);
+    assert_says(&folder.apply(&sandbox, &[ALL_NEW]).expect_code(3), &["a copy from the middle of run"]);
+    assert_eq!(sum(&sandbox).await?, "5");
+    Ok(())
+}
+
+async fn a_file_that_drops_its_database_stays_applied() -> Result<(), Error> {
+    let sandbox = shared().await;
+    database(&sandbox, "shop").await;
+    let first = format!("DROP DATABASE shop; CREATE DATABASE shop; USE shop; {PRICES}");
+    let second = |id| format!("CREATE TABLE coupon (id INT PRIMARY KEY);\nINSERT INTO price VALUES ({id}, 100)");
+    let folder = Folder::of(&[("1_init.sql", &first), ("2_more.sql", &second(2))]);
+    folder.apply(&sandbox, &["--accept=data-loss"]).expect_code(6);
+    folder.write(("2_more.sql", &second(3)));
+    folder.apply(&sandbox, &[]).expect_code(0);
+    assert_says(&folder.apply(&sandbox, &[]).expect_code(0), &["Nothing is pending."]);
+    assert_eq!(sum(&sandbox).await?, "111");
+    Ok(())
+}
+
+async fn our_table_misleads_no_file_and_does_not_outlast_a_run_without_effect() -> Result<(), Error> {
+    const IF_EMPTY: &str = "SET @n = (SELECT COUNT(*) FROM information_schema.tables WHERE table_schema = DATABASE());
+        SET @s = IF(@n = 0, 'CREATE TABLE item (id INT PRIMARY KEY)', 'DO 0'); PREPARE p FROM @s; EXECUTE p";
+    let sandbox = shared().await;
+    database(&sandbox, "shop").await;
+    let tables =
+        "select group_concat(table_name order by 1) from information_schema.tables where table_schema = 'shop'";
+    let folder =
+        Folder::of(&[("1_init.sql", "SELECT (SELECT 1 UNION SELECT 2); CREATE TABLE item (id INT PRIMARY KEY)")]);
+    assert_ne!(folder.apply(&sandbox, &[]).code, 0);
+    assert_eq!(value(&sandbox, tables).await?, "");
+    folder.write(("1_init.sql", IF_EMPTY));
+    let advice = "AND table_name <> 'galera_schema_history'";
+    assert_says(&folder.apply(&sandbox, &[]).expect_code(3), &["1_init.sql:1 reads all tables", advice]);
+    folder.write(("1_init.sql", &IF_EMPTY.replace("DATABASE()", &format!("DATABASE() {advice}"))));
+    folder.apply(&sandbox, &[]).expect_code(0);
+    assert_eq!(value(&sandbox, tables).await?, "galera_schema_history,item");
     Ok(())
 }
 

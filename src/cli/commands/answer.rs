@@ -4,7 +4,8 @@ use crate::cli::Global;
 use crate::cli::terminal::consent::{Terminal, Yes};
 use crate::cli::terminal::output;
 use crate::config::ConnectionArgs;
-use crate::engine::migrate::OpenQuestion;
+use crate::consent::Risk;
+use crate::engine::migrate::{Decision, OpenQuestion};
 use crate::failure::{ExitCode, Failure};
 use crate::report::printable;
 
@@ -18,13 +19,16 @@ use crate::report::printable;
   schema answer 3f9a21c7 --yes")]
 pub(crate) struct Args {
     /// The question, as `migrate` has named it. An answer for one question never goes to another.
-    #[arg(value_name = "ID", required_if_eq("yes", "true"))]
+    #[arg(value_name = "ID", required_if_eq_any([("yes", "true"), ("pass_over", "true")]))]
     id: Option<String>,
     #[command(flatten)]
     confirm: Yes,
     /// Refuse the statement.
     #[arg(long, conflicts_with = "yes")]
     no: bool,
+    /// Skip what an earlier start has completed, instead of running it again.
+    #[arg(long, conflicts_with_all = ["yes", "no"])]
+    pass_over: bool,
     #[command(flatten)]
     connection: ConnectionArgs,
 }
@@ -44,15 +48,33 @@ async fn answer(args: Args, global: &Global) -> Result<ExitCode, Failure> {
         };
     };
     let question = printable(&open.inquiry.to_string()).into_owned();
-    let accepted = match Terminal::open() {
-        _ if args.confirm.yes || args.no => args.confirm.yes,
-        Some(mut terminal) => terminal.ask_yes_no(&format!("{question}\nRun it?")),
+    let decision = match Terminal::open() {
+        _ if args.confirm.yes => Decision::Yes,
+        _ if args.no => Decision::No,
+        _ if args.pass_over => Decision::PassOver,
+        Some(mut terminal) => {
+            let may_run = open.inquiry.questions.iter().all(|question| question.risk != Risk::PassOver);
+            let mut shown = format!("{question}\n");
+            let mut says_yes = |prompt: &str| terminal.ask_yes_no(&(std::mem::take(&mut shown) + prompt));
+            if may_run && says_yes("Run it?") {
+                Decision::Yes
+            } else if open.may_pass_over() && says_yes("Skip it as applied?") {
+                Decision::PassOver
+            } else {
+                Decision::No
+            }
+        }
         None => {
             output::print_folded(&format!("{question}\nNext: {}\n", open.inquiry.answer_command()))?;
             return Ok(ExitCode::Done);
         }
     };
-    open.answer(accepted).await?;
-    output::print_folded(&format!("{}: {question}\n", if accepted { "Accepted" } else { "Refused" }))?;
+    open.answer(decision).await?;
+    let done = match decision {
+        Decision::Yes => "Accepted",
+        Decision::No => "Refused",
+        Decision::PassOver => "Skipped",
+    };
+    output::print_folded(&format!("{done}: {question}\n"))?;
     Ok(ExitCode::Done)
 }

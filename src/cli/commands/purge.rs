@@ -26,7 +26,8 @@ use crate::text::shell_word;
 /// Removes for good what `keep_dropped` and `keep_old` have kept, once its time is over.
 ///
 /// It is planned like any other change: where a large table would hold up the writes of the cluster, each node deletes
-/// its files by itself, while it goes on serving. Asks before it begins.
+/// its files by itself, while it goes on serving. Asks before it begins. It also removes the values that failed starts of
+/// `schema migrate` have left in the journal.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -77,6 +78,9 @@ async fn purge(args: &Args, global: &Global, view: &mut RunView) -> Result<Ended
     engine::may_begin(&connector, &settings).await?;
     if args.leftovers {
         return purge_leftovers(args, &connector, &mut settings, global, view).await;
+    }
+    if args.names.is_empty() && !args.dry_run {
+        engine::migrate::remove_values_of_failed_starts(&connector, &settings).await?;
     }
     let all = kept(&connector).await.map_err(kept_unreadable_failure)?;
     let mut old_tables = keep_old::revertible_swaps(&connector, &settings).await.map_err(kept_unreadable_failure)?;

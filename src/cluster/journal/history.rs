@@ -63,7 +63,8 @@ impl Journal {
     pub(crate) async fn create_histories(&mut self, databases: &BTreeSet<&str>) -> Result<(), ClusterError> {
         let present = self.with_history(databases).await?;
         for database in databases.iter().filter(|name| !present.iter().any(|it| it == *name)) {
-            match retry!(RETRIES, DDL_CONFLICT_BACKOFF, self.create_history(database).await, Err(error) if is_conflict(error))
+            let create = format!("CREATE TABLE IF NOT EXISTS {} {DEFINITION}", table_of(database));
+            match retry!(RETRIES, DDL_CONFLICT_BACKOFF, self.define_in(database, &create).await, Err(error) if is_conflict(error))
             {
                 Err(error) if error.is_missing_table() => {}
                 created => created?,
@@ -73,12 +74,11 @@ impl Journal {
     }
 
     /// A replica with `replicate_do_db` takes DDL by its default database.
-    async fn create_history(&mut self, database: &str) -> Result<(), ClusterError> {
+    async fn define_in(&mut self, database: &str, sql: &str) -> Result<(), ClusterError> {
         let session = self.session().await?;
         session.query(&format!("USE {}", quote_name(database))).await?;
-        let create = format!("CREATE TABLE IF NOT EXISTS {} {DEFINITION}", table_of(database));
-        let created = session.execute(&create, Some(Duration::from_secs(60))).await;
-        created.and(session.query(&format!("USE {OWN_DATABASE}")).await).map(drop)
+        let done = session.execute(sql, Some(Duration::from_secs(60))).await;
+        done.and(session.query(&format!("USE {OWN_DATABASE}")).await).map(drop)
     }
 
     /// Notes the beginning of a run in each of its databases that has the table, and returns those. It may be repeated.
@@ -146,6 +146,48 @@ impl Journal {
             }
         }
         Ok(())
+    }
+
+    /// Makes the tables again that a statement of the run has dropped, with its rows `begun`. A restore shows only against those.
+    pub(crate) async fn remake_histories(
+        &mut self,
+        (token, run): (u64, &str),
+        files: &PlannedFiles,
+    ) -> Result<(), WriteError> {
+        let tracked = self.tracked_by(run, &files.databases()).await?;
+        let tracked = BTreeSet::from_iter(tracked.iter().map(String::as_str));
+        self.create_histories(&tracked).await?;
+        for database in self.with_history(&tracked).await? {
+            if let Some(begun) = self.insert_sql((token, run), &database, &files.all, |_| quote_text(BEGUN)) {
+                self.write_as_holder(token, &begun).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Drops the tables that hold nothing but the beginning of this run, which has changed nothing. Returns their databases.
+    pub(crate) async fn drop_unused_histories(
+        &mut self,
+        (token, run): (u64, &str),
+        databases: &BTreeSet<&str>,
+    ) -> Result<Vec<String>, WriteError> {
+        let (home, id, mut unused) = (self.database.clone(), quote_text(run), Vec::new());
+        for database in self.with_history(databases).await? {
+            let table = table_of(&database);
+            if !self.read(&format!("SELECT 1 FROM {table} WHERE run <> {id} LIMIT 1")).await?.is_empty() {
+                continue;
+            }
+            // The journal forgets the table first, or a kill would leave it looking restored.
+            let forget = format!(
+                "DELETE FROM {home}.{TABLE} WHERE db = {} AND run = {id} AND state = '{TRACKED}' AND EXISTS (SELECT 1 FROM \
+                 {home}.lease WHERE name = 'cluster' AND token = {token})",
+                quote_text(&database)
+            );
+            self.write_as_holder(token, &forget).await?;
+            self.define_in(&database, &format!("DROP TABLE IF EXISTS {table}")).await?;
+            unused.push(database);
+        }
+        Ok(unused)
     }
 
     /// Those of the databases whose tables show that this run has begun.

@@ -48,6 +48,8 @@ impl RunRow {
 pub struct JournalEntry {
     pub seq: u64,
     pub step: String,
+    /// When it was written, in UTC.
+    pub at: String,
     /// What another process needs to go on from here. Its fields depend on the run's kind.
     pub body: Value,
 }
@@ -220,7 +222,7 @@ impl Journal {
 
     pub(crate) async fn last_entry(&mut self, run: &str) -> Result<Option<JournalEntry>, ClusterError> {
         let sql = format!(
-            "SELECT seq, step, body FROM {}.journal WHERE run = {} ORDER BY seq DESC LIMIT 1",
+            "SELECT seq, step, CAST(at AS CHAR) AS at, body FROM {}.journal WHERE run = {} ORDER BY seq DESC LIMIT 1",
             self.database,
             quote_text(run)
         );
@@ -232,6 +234,6 @@ impl Journal {
         let Some(row) = rows.first() else { return Ok(None) };
         let body: String = row.get("body")?;
         let body = serde_json::from_str(&body).unwrap_or(Value::Null);
-        Ok(Some(JournalEntry { seq: row.get("seq")?, step: row.get("step")?, body }))
+        Ok(Some(JournalEntry { seq: row.get("seq")?, step: row.get("step")?, at: row.get("at")?, body }))
     }
 }

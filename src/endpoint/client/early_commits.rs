@@ -6,9 +6,10 @@ use tokio::sync::oneshot;
 
 use super::Client;
 use crate::endpoint::backend::Reply;
-use crate::endpoint::run_once::{Answer, EarlyCommit, Target, Write};
+use crate::endpoint::run_once::{EarlyCommit, Target, Write};
 use crate::endpoint::transaction::End;
 use crate::endpoint::{Overwrite, Request, digest};
+use crate::repetition::Answer;
 
 impl Client {
     /// Makes these early commits a part of the client's transaction.

@@ -49,7 +49,6 @@ impl Client {
         };
         let values = message.payload.get(HEAD_BYTES..).unwrap_or_default();
         self.note_outcome(&text, values, &reply).await?;
-        reply.error.iter().for_each(|error| self.shared.note_error(error.code));
         self.after_statement(reply.error.is_some()).await;
         self.wire.send(&reply.renumbered_packets(&mut number)).await
     }

@@ -122,7 +122,6 @@ impl Client {
             if goes_on {
                 reply.add_status(MORE_RESULTS);
             }
-            reply.error.iter().for_each(|error| self.shared.note_error(error.code));
             self.after_statement(reply.error.is_some()).await;
             self.wire.send(&reply.renumbered_packets(&mut number)).await?;
             if !goes_on {

@@ -11,10 +11,12 @@ use crate::ddl::ast::{Class, Kind};
 use crate::dml::{Change, Clauses, SessionUse, Verb};
 use crate::endpoint::backend::Reply;
 use crate::endpoint::classify::Intent;
-use crate::endpoint::run_once::{Answer, Doubt, MemoryIndex, Ran, Target, Verdict, Write};
+use crate::endpoint::run_once::{Doubt, MemoryIndex, Ran, Target, Verdict, Write};
 use crate::endpoint::transaction::End;
 use crate::endpoint::{Repetition, Request, Trial, Waiting, digest, parsed};
 use crate::migration::is_framework_table;
+use crate::repetition::Answer;
+use crate::report::run::one_line;
 use crate::server_error;
 use crate::sql::{self, Dialect, TokenKind, has_secret_keyword};
 
@@ -113,13 +115,17 @@ impl Client {
         self.writes.by_engine = false;
         let database = self.database().await?;
         // A password can be guessed from its digest.
-        let digest = digest(&inner, self.dialect, if has_secret_keyword(&inner) { &[] } else { values });
+        let has_secret = has_secret_keyword(&inner);
+        let digest = digest(&inner, self.dialect, if has_secret { &[] } else { values });
         let tables = Vec::from_iter(changed.iter().map(|(_, table)| table.to_lowercase()));
         let reads_rows = change.as_ref().is_none_or(|change| reads_rows(&inner, change, self.dialect));
         let verdict = self.shared.run_once().verdict_on_write(&database, &digest, &tables, reads_rows);
         let doubt = sets_variables(&inner, asked, self.dialect).then_some(Doubt::NeedsResult);
+        let doubt = doubt.or(has_secret.then_some(Doubt::Secret));
+        let text = beginning_without_values(&inner);
         let target = Some(Target::of_change(&inner, change.as_ref(), self.dialect, &database));
-        let write = Write { database, tables, target, digest: Some(digest), reads_rows, doubt, ..Write::default() };
+        let write =
+            Write { database, tables, target, digest: Some(digest), text, reads_rows, doubt, ..Write::default() };
         Ok(Some(Expected { write, text: inner, verdict, after: self.transaction.writes.len() }))
     }
 
@@ -271,6 +277,12 @@ impl Client {
         let _ = self.shared.requests.send(request(Waiting { _client: waiting }));
         let _ = timeout(RECORDED_WITHIN, recorded).await;
     }
+}
+
+fn beginning_without_values(text: &str) -> String {
+    const ENOUGH_FOR_A_LINE: usize = 1_000;
+    let beginning = &text[..text.floor_char_boundary(ENOUGH_FOR_A_LINE)];
+    if sql::may_hold_secret(text) { String::new() } else { one_line(&sql::without_strings(beginning)) }
 }
 
 fn changed_tables(text: &str, dialect: Dialect) -> Vec<String> {

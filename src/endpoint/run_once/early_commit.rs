@@ -83,22 +83,9 @@ impl Target {
         Self { database: database.to_owned(), tables: tables.into_iter().map(lower).collect(), ..Self::default() }
     }
 
-    pub(crate) fn tables(&self) -> &[TableName] {
-        &self.tables
-    }
-
-    pub(crate) fn columns(&self) -> &[String] {
-        &self.columns
-    }
-
-    /// Whether an UPDATE may read a column that it does not set.
-    pub(crate) fn may_read(&self, column: &str) -> bool {
-        self.mentions.contains(&column.to_lowercase())
-    }
-
-    /// The same, as if the UPDATE read no other column.
-    pub(crate) fn without_sources(&self) -> Self {
-        Self { mentions: BTreeSet::new(), ..self.clone() }
+    /// The names that the statement is known to have.
+    pub(crate) fn names(&self) -> impl Iterator<Item = String> {
+        self.tables.iter().map(|name| &name.table).chain(&self.columns).chain(&self.mentions).cloned()
     }
 
     /// Whether both may write the same column.

@@ -1,12 +1,11 @@
 //! What a command has completed before it was refused or killed, as the journal gives it back.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
 use super::Target;
-use crate::sql::TableName;
+use crate::repetition::{Evidence, Trace};
 
 /// A row change that passed through the endpoint.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -21,6 +20,9 @@ pub struct Write {
     pub target: Option<Target>,
     /// Identifies the statement and its values. `None` for a write that cannot be recognised when it comes again.
     pub digest: Option<String>,
+    /// The beginning of its text, without its strings. Empty for a text that may hold a secret, and for those of earlier releases.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub text: String,
     /// The row count of its answer.
     pub rows: u64,
     /// The first AUTO_INCREMENT value that the statement generated, or 0.
@@ -38,6 +40,8 @@ pub struct Write {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Doubt {
+    /// No definition shows whether the database still has it.
+    Completed,
     /// The tool has written to its version table after it, so the same text may be a new statement of the next step.
     Noted,
     /// The tool has sent other statements than in its earlier start.
@@ -56,47 +60,22 @@ pub enum Doubt {
     LastRecorded,
     /// It stands for any number of row changes of its tables, which were too many to record.
     Unrecorded,
-    /// What it has written must be compared with its checksum. The question is asked only if that differs.
-    RowsChanged,
-    /// What it has written has no checksum.
-    RowsUnseen,
+    /// Its digest leaves out what may be a secret, so a corrected text has the same.
+    Secret,
     /// It has not come again, but a new row change of its table has.
     OtherValues,
 }
 
 impl Doubt {
-    /// Whether one answer holds for all statements that have this doubt.
-    pub(super) fn shares_one_answer(self) -> bool {
-        matches!(self, Self::OtherCommand | Self::SchemaChanged | Self::TableRecreated) || self.is_of_new_text()
+    /// Whether the statement in question is taken for the completed one, and so stands in the list of those.
+    pub(crate) fn is_listed(self) -> bool {
+        self != Self::Noted && !self.is_of_new_text()
     }
 
     /// Whether the statement in question is not the completed one itself, and only may stand for it.
     pub(crate) fn is_of_new_text(self) -> bool {
         matches!(self, Self::OtherValues | Self::Unrecorded)
     }
-}
-
-/// What the row changes of one target had written, as it was at the end of a failed start.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct RowsLeft {
-    pub(crate) target: Target,
-    /// The starts whose row changes are known to be in these rows.
-    pub(crate) runs: BTreeSet<String>,
-    pub(crate) tables: Vec<TableChecksum>,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct TableChecksum {
-    pub(crate) table: TableName,
-    /// The primary key, if only some columns are covered. Empty for whole rows.
-    pub(crate) key: Vec<String>,
-    pub(crate) columns: Vec<String>,
-    /// The columns from which those were computed.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) sources: Vec<String>,
-    /// The rows above this key are not covered.
-    pub(crate) last_key: Option<i64>,
-    pub(crate) checksum: String,
 }
 
 /// A statement that an earlier start has completed.
@@ -117,16 +96,22 @@ pub(crate) struct Completed {
     pub(crate) is_after_stop: bool,
     /// The statement was rolled back: it runs again, and the statements after it do not.
     pub(crate) undone: bool,
-    /// The newest checksum of what a row change has written.
-    pub(crate) rows_left: Option<Arc<RowsLeft>>,
-    /// This start knows that the rows still have the change, from that checksum or from a person.
-    pub(crate) is_confirmed: bool,
+    /// How a question names it.
+    pub(crate) summary: String,
+    pub(crate) trace: Trace,
+    pub(crate) evidence: Evidence,
+    /// The earlier start has left it half-way, and this one has finished it.
+    pub(crate) is_resumed: bool,
 }
 
 impl Completed {
-    /// The start that has run a row change, and where its rows are.
-    pub(crate) fn written(&self) -> Option<(&String, &Target)> {
-        Some((&self.run, self.write.as_ref()?.target.as_ref()?))
+    /// Whether it is a schema change whose result the definitions can show.
+    pub(crate) fn is_shown(&self) -> bool {
+        self.write.is_none() && self.evidence == Evidence::Shown
+    }
+
+    pub(super) fn needs_answer(&self) -> bool {
+        !(self.is_shown() || self.is_resumed || self.undone)
     }
 
     pub(super) fn is_unrecorded(&self) -> bool {

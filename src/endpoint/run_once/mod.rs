@@ -1,8 +1,8 @@
 //! What a tool sends again after a refusal or a kill, and what of it must not run twice (docs/guides/frameworks.md).
 //!
 //! A tool begins again after the last step that it has noted in its version table. So the statements that it has completed since
-//! that note are *pending*: they are expected again, and are skipped. Its writes to its own tables are *bookkeeping*, and
-//! always run. Any other completed statement that comes again is in doubt, and a person is asked.
+//! that note are *pending*: they are expected again, and follow the rule of [`crate::repetition`]. Its writes to its own tables are
+//! *bookkeeping*, and always run.
 //!
 //! Other commands, such as `flyway repair`, neither use nor clear this record. A skipped statement gets its earlier answer, and
 //! an unfinished roll is completed first. The steps that a refusal names to make Flyway, golang-migrate, Prisma and SQLx forget a
@@ -11,19 +11,7 @@
 //! "The same command" is the same program with the same arguments and default database. A version table is recognised by its
 //! name. A table also counts as one if the tool queries it before its first schema change, and writes only constants to it.
 //!
-//! `migrate` asks in these cases:
-//!
-//! | a completed statement comes again, and | example |
-//! |---|---|
-//! | the tool has noted its step as done | each step begins with the same UPDATE, and the tool was killed between two steps |
-//! | the tool has sent something new before it | you have put a statement at the top of the failed file |
-//! | the command has other arguments | you have corrected the text of `mariadb -e` |
-//! | somebody has changed the tables since | a cleanup by hand, or a restore. After a restore, use `--forget` |
-//! | the tool needs its result | a `CALL` that returned rows, `RETURNING`, a statement that sets variables |
-//! | `migrate` was killed while it committed | look at the rows before you answer |
-//!
-//! It also asks if a table of the pending step now gets a row change with other values, or has had more of them than are recorded.
-//! A pending row change is skipped only once it is *confirmed*: by the checksum of its rows, or else by a person.
+//! [`Doubt`] has the further reasons to ask, which concern schema changes too.
 //!
 //! A schema change that the server would reject now is skipped without a question. After a cleanup by hand, the schema changes of
 //! the failed step run again if the server accepts them.
@@ -33,19 +21,18 @@
 //! no longer fits the rows.
 
 mod early_commit;
+mod list;
 mod memory;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
-
 pub(crate) use early_commit::{EarlyCommit, Target};
-pub(crate) use memory::{Completed, Memory, RowsLeft, TableChecksum};
-pub(crate) use memory::{Doubt, Stop, Write};
-use sha2::{Digest, Sha256};
+pub(crate) use list::list_id;
+pub(crate) use memory::{Completed, Doubt, Memory, Stop, Write};
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::migration::is_framework_table;
+use crate::repetition::Answer;
 
 /// What to do with a statement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,13 +58,6 @@ impl Verdict {
 pub struct MemoryIndex {
     memory: usize,
     at: usize,
-}
-
-/// The two answers to a [`Doubt`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Answer {
-    PassOver,
-    RunAgain,
 }
 
 /// What a statement that has run shows about how far the tool has come.
@@ -183,18 +163,19 @@ impl Sequence {
         let doubt = match one.doubt {
             _ if !is_own => Doubt::OtherCommand,
             // Somebody has cleaned up after the failed step, so the server decides what is left to do.
-            Some(Doubt::SchemaChanged) if one.write.is_none() && !noted[at] => {
+            Some(Doubt::SchemaChanged) if one.is_shown() && !noted[at] => {
                 return Some(Verdict::DoneIfRefused(place));
             }
-            Some(Doubt::Unconfirmed) if one.write.is_none() => return Some(Verdict::DoneIfRefused(place)),
+            Some(Doubt::Unconfirmed) if one.is_shown() => return Some(Verdict::DoneIfRefused(place)),
             _ if may_be_new && stop.as_ref().is_some_and(|stop| stop.digest == digest) => return None,
             Some(doubt) => doubt,
             None if self.has_diverged => Doubt::Diverged,
             // Before a statement that only lacked consent, nothing new can come: the tool sends this one at every start.
             None if may_be_new && !stop.as_ref().is_some_and(|stop| stop.needs_consent) => Doubt::Noted,
-            None if one.write.is_none() || one.is_confirmed => return Some(Verdict::Done(place)),
-            None if one.rows_left.is_some() => Doubt::RowsChanged,
-            None => Doubt::RowsUnseen,
+            // The tool may have left out the earlier statement, and mean the one at which it has stopped.
+            None if one.needs_answer() && stop.as_ref().is_some_and(|stop| stop.digest == digest) => Doubt::Diverged,
+            None if one.needs_answer() => Doubt::Completed,
+            None => return Some(Verdict::Done(place)),
         };
         Some(Verdict::InDoubt(place, doubt))
     }
@@ -268,8 +249,6 @@ pub(crate) struct RunOnce {
     pub(crate) progressed: BTreeSet<String>,
     /// The database and the command of each memory that this command has taken over. The engine takes them out to journal them.
     pub(crate) adopted: Vec<(String, String)>,
-    /// The run and the digest of each row change that a person has said the rows lack. The engine takes them out to journal them.
-    pub(crate) lacking: Vec<(String, String)>,
     /// How many row changes were not run again.
     pub(crate) skipped_writes: usize,
     /// The early commits whose transactions were rolled back, in this start or an earlier one.
@@ -361,27 +340,12 @@ impl RunOnce {
         })
     }
 
-    /// The checksum of what a completed row change has written.
-    pub(crate) fn rows_left(&self, database: &str, place: MemoryIndex) -> Option<Arc<RowsLeft>> {
-        self.sequences.get(database)?[place.memory].memory.completed[place.at].rows_left.clone()
-    }
-
-    pub(crate) fn is_row_change(&self, database: &str, place: MemoryIndex) -> bool {
-        self.sequences.get(database).is_some_and(|all| all[place.memory].memory.completed[place.at].write.is_some())
-    }
-
-    /// Confirms the last row change of this digest, which this start has finished itself.
-    pub(crate) fn confirm(&mut self, database: &str, digest: &str) {
+    /// Notes the last statement of this digest as one that this start has finished itself.
+    pub(crate) fn note_resumed(&mut self, database: &str, digest: &str) {
         for sequence in self.sequences.get_mut(database).into_iter().flatten() {
             let last = sequence.memory.completed.iter_mut().rfind(|one| one.digest.as_deref() == Some(digest));
-            last.into_iter().for_each(|one| one.is_confirmed = true);
+            last.into_iter().for_each(|one| one.is_resumed = true);
         }
-    }
-
-    /// The confirmed row changes of earlier starts, as by [`Completed::written`]. A new checksum vouches for no others.
-    pub(crate) fn confirmed(&self) -> Vec<(String, Target)> {
-        let all = self.sequences.values().flatten().flat_map(|it| &it.memory.completed).filter(|one| one.is_confirmed);
-        all.filter_map(Completed::written).map(|(run, target)| (run.clone(), target.clone())).collect()
     }
 
     fn sequence(&mut self, database: &str, place: MemoryIndex) -> Option<&mut Sequence> {
@@ -424,7 +388,7 @@ impl RunOnce {
         for sequence in self.sequences.get_mut(database).into_iter().flatten() {
             if let Ran::Schema { created: Some(table) } | Ran::Preparation { created: Some(table) } = ran {
                 // The rows that were written to an earlier table of that name are gone.
-                let was_written = |one: &&mut Completed| one.write.is_some() && one.tables.iter().any(|it| it == table);
+                let was_written = |one: &&mut Completed| one.write.is_some() && one.tables == [table];
                 sequence.memory.completed.iter_mut().filter(was_written).for_each(|one| *one = Completed::default());
             }
             if is_bookkeeping && matches!(ran, Ran::Rows(_)) {
@@ -447,13 +411,6 @@ impl RunOnce {
             || earlier.any(|write| write.was_queried && write.tables.contains(table))
     }
 
-    /// The id by which `--accept` answers a doubt. It names the start that completed the statement, so it holds for no later doubt.
-    pub(crate) fn doubt_id(&self, database: &str, place: MemoryIndex) -> String {
-        let one = self.sequences.get(database).map(|all| &all[place.memory].memory.completed[place.at]);
-        let hash = Sha256::digest(format!("{:?}", one.map(|one| (&one.run, &one.digest))));
-        hex::encode(&hash[..4])
-    }
-
     /// The answer that is right in most cases; `None` where nothing speaks for either.
     pub(crate) fn likely_answer(&self, database: &str, place: MemoryIndex, doubt: Doubt) -> Option<Answer> {
         let sequence = &self.sequences.get(database)?[place.memory];
@@ -465,47 +422,34 @@ impl RunOnce {
             Doubt::Noted if one.write.is_none() && later.iter().any(replaces_it) => Some(Answer::PassOver),
             Doubt::Noted => (!sequence.memory.may_end_in_failure_mark).then_some(Answer::RunAgain),
             Doubt::TableRecreated => Some(Answer::RunAgain),
-            Doubt::OtherCommand | Doubt::Diverged => Some(Answer::PassOver),
+            // After an error or a kill, somebody may have taken a change back or corrected what it reads. A question gives no
+            // reason for that.
+            Doubt::Completed | Doubt::OtherCommand | Doubt::Diverged => {
+                let is_only_asked = |stop: &Stop| stop.needs_consent && one.digest.as_ref() != Some(&stop.digest);
+                sequence.memory.stop.as_ref().is_some_and(is_only_asked).then_some(Answer::PassOver)
+            }
             Doubt::SchemaChanged | Doubt::NeedsResult | Doubt::Unconfirmed | Doubt::LastRecorded => None,
-            Doubt::OtherValues | Doubt::Unrecorded | Doubt::RowsChanged | Doubt::RowsUnseen => None,
+            Doubt::OtherValues | Doubt::Unrecorded | Doubt::Secret => None,
         }
     }
 
-    /// Applies a person's answer to the other statements that have the same doubt, where it holds for them too.
-    pub(crate) fn apply_answer(&mut self, database: &str, place: MemoryIndex, doubt: Doubt, answer: Answer) {
-        if matches!(doubt, Doubt::RowsChanged | Doubt::RowsUnseen) {
-            return self.apply_answer_on_rows(database, place, answer);
-        }
-        let Some(sequence) = self.sequence(database, place).filter(|_| doubt.shares_one_answer()) else { return };
+    /// Applies a person's answer. Returns the run and the digest of a statement that no longer counts as completed.
+    pub(crate) fn apply_answer(
+        &mut self,
+        database: &str,
+        place: MemoryIndex,
+        doubt: Doubt,
+        answer: Answer,
+    ) -> Option<(String, String)> {
+        let sequence = self.sequence(database, place)?;
         if doubt.is_of_new_text() {
             if answer == Answer::RunAgain {
                 sequence.forget(Completed::is_unrecorded);
             }
             sequence.on_other_values = Some(answer);
-            return;
         }
-        let shares_it = |one: &Completed| doubt == Doubt::OtherCommand || one.doubt == Some(doubt);
-        match answer {
-            Answer::RunAgain => sequence.forget(shares_it),
-            Answer::PassOver => {
-                let completed = sequence.memory.completed.iter_mut();
-                completed
-                    .filter(|one| one.write.is_some() && one.doubt == Some(doubt))
-                    .for_each(|one| (one.doubt, one.is_confirmed) = (None, true));
-            }
-        }
-    }
-
-    /// The answer holds for the row changes that have the same checksum, or that lack one too.
-    fn apply_answer_on_rows(&mut self, database: &str, place: MemoryIndex, answer: Answer) {
-        let left = self.rows_left(database, place);
-        let Some(sequence) = self.sequences.get_mut(database).map(|all| &mut all[place.memory]) else { return };
-        let shares_it = |one: &&mut Completed| one.write.is_some() && !one.is_confirmed && one.rows_left == left;
-        for one in sequence.memory.completed.iter_mut().filter(shares_it) {
-            match answer {
-                Answer::PassOver => one.is_confirmed = true,
-                Answer::RunAgain => self.lacking.extend(one.digest.take().map(|digest| (one.run.clone(), digest))),
-            }
-        }
+        let one = &mut sequence.memory.completed[place.at];
+        let digest = one.digest.take_if(|_| doubt.is_listed() && answer == Answer::RunAgain)?;
+        Some((one.run.clone(), digest))
     }
 }

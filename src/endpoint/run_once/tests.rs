@@ -22,7 +22,6 @@ fn memory(history: &str) -> Memory {
             tables,
             is_after_stop: memory.stop.is_some(),
             undone: text == "UNDONE",
-            is_confirmed: true,
             ..Completed::default()
         });
     }
@@ -43,6 +42,10 @@ fn outcomes(memory: Memory, sent: &str) -> String {
         Verdict::Done(place) => {
             run_once.skip_as_continuation("", place);
             "pass".to_owned()
+        }
+        Verdict::InDoubt(place, Doubt::Completed) => {
+            run_once.skip_as_continuation("", place);
+            "listed".to_owned()
         }
         Verdict::InDoubt(place, doubt) => {
             run_once.apply_answer("", place, doubt, Answer::PassOver);
@@ -67,23 +70,23 @@ fn outcomes(memory: Memory, sent: &str) -> String {
 fn a_second_start_runs_nothing_twice() {
     for (history, sent, expected) in [
         // A script without a version table is followed to where it stopped. Each statement is skipped once.
-        ("A t+1 B", "A t+1 B C A", "pass pass pass run run"),
+        ("A t+1 B", "A t+1 B C A", "pass listed pass run run"),
         ("A A", "A A A", "pass pass run"),
         ("A UNDONE B", "A UNDONE B", "pass run pass"),
         // The step after the last note is skipped, and a later step may have the same text.
-        ("t+1 A version:1 t+1 B", "t+1 B version:2 C t+1", "pass pass run run run"),
+        ("t+1 A version:1 t+1 B", "t+1 B version:2 C t+1", "listed pass run run run"),
         // After a question, a loop that has read its own writes sends other values. Those of a later step are new.
         ("t:100 t:200 ?DROP", "t:10000 t:20000 DROP t:1", "OtherValues pass run run"),
-        ("t:100 ?DROP", "t:100 u:1 DROP", "pass run run"),
+        ("t:100 ?DROP", "t:100 u:1 DROP", "listed run run"),
         // A mark before the step, and the mark of its failure, note nothing.
-        ("version:dirty t+1 ?DROP version:failed", "version:dirty t+1 DROP", "run pass run"),
+        ("version:dirty t+1 ?DROP version:failed", "version:dirty t+1 DROP", "run listed run"),
         // The tool sends its first statement at every start.
         ("A B version:1 ?DROP", "A DROP A", "pass run run"),
         ("A B version:1 C", "A C", "pass pass"),
         // The statement at which it stopped has the text of an earlier one.
         ("A version:1 ?A", "A", "run"),
         // A queried table that is computed from its own rows is no version table.
-        ("version:1 version+1 ?DROP", "version:1 version+1", "pass pass"),
+        ("version:1 version+1 ?DROP", "version:1 version+1", "listed listed"),
     ] {
         assert_eq!(outcomes(memory(history), sent), expected, "{history}");
     }
@@ -109,41 +112,43 @@ fn what_may_be_meant_as_a_new_statement_is_asked_about() {
 fn another_command_runs_its_bookkeeping_and_is_asked_about_the_rest() {
     let other = || Memory { is_own: false, ..memory("version:clear t+1 u+1 ?DROP") };
     assert_eq!(outcomes(other(), "version:clear version:1"), "run run");
-    assert_eq!(outcomes(other(), "NEW t+1 u+1"), "run OtherCommand pass");
+    assert_eq!(outcomes(other(), "NEW t+1 u+1"), "run OtherCommand listed");
 }
 
 #[test]
 fn after_a_cleanup_by_hand_definitions_run_again_and_row_changes_are_asked_about() {
     let mut cleaned = memory("A t+1 t+2");
     cleaned.completed.iter_mut().for_each(|one| one.doubt = Some(Doubt::SchemaChanged));
-    assert_eq!(outcomes(cleaned, "A t+1 t+2"), "run SchemaChanged pass");
+    assert_eq!(outcomes(cleaned, "A t+1 t+2"), "run SchemaChanged SchemaChanged");
 }
 
 #[test]
-fn a_row_change_is_skipped_only_once_its_rows_are_confirmed() {
-    let unconfirmed = || {
-        let mut memory = memory("A t+1 u+1 t+2 v+1");
-        for one in &mut memory.completed {
-            let left = RowsLeft { target: Target::default(), runs: BTreeSet::new(), tables: Vec::new() };
-            (one.is_confirmed, one.rows_left) = (false, (one.tables == ["t"]).then(|| Arc::new(left)));
-        }
-        memory
-    };
-    assert_eq!(outcomes(unconfirmed(), "A t+1 u+1 t+2 v+1"), "pass RowsChanged RowsUnseen pass pass");
-
+fn one_list_has_the_row_changes_of_the_unfinished_step() {
+    let mut memory = memory("t+0 version:1 A t+1 version:dirty u+1 ?DROP");
+    for one in &mut memory.completed {
+        (one.run, one.summary) = ("first".to_owned(), one.digest.clone().unwrap());
+    }
+    memory.completed[4].notes_from = 4;
     let mut run_once = RunOnce::default();
-    run_once.load(BTreeMap::from([(String::new(), vec![unconfirmed()])]));
+    run_once.load(BTreeMap::from([(String::new(), vec![memory])]));
+    run_once.note_read(["version".to_owned()]);
     let Verdict::InDoubt(place, doubt) = run_once.verdict("", "t+1") else { panic!("it is not in doubt") };
-    run_once.apply_answer("", place, doubt, Answer::RunAgain);
-    assert_eq!(Vec::from_iter(run_once.lacking.iter().map(|(_, digest)| digest)), ["t+1", "t+2"]);
-    assert_eq!(run_once.verdict("", "t+2"), Verdict::New);
-    assert!(matches!(run_once.verdict("", "u+1"), Verdict::InDoubt(_, Doubt::RowsUnseen)));
+    let (id, list) = run_once.list("", place, doubt);
+    assert_eq!(Vec::from_iter(list.iter().map(|one| one.shown.as_str())), ["t+1", "u+1"]);
+    assert!(id == list_id("first") && list.iter().all(|one| one.lists.contains(&id)));
+    // The answer that a refusal has printed does not cover what is found out later.
+    assert!(!run_once.listed("", place, Doubt::TableRecreated).lists.contains(&id));
+
+    let lacking = run_once.apply_answer("", place, doubt, Answer::RunAgain);
+    assert_eq!(lacking, Some(("first".to_owned(), "t+1".to_owned())));
+    assert_eq!(run_once.verdict("", "t+1"), Verdict::New);
+    assert!(matches!(run_once.verdict("", "u+1"), Verdict::InDoubt(_, Doubt::Completed)));
 }
 
 #[test]
 fn row_changes_that_were_too_many_to_record_are_asked_about() {
     for (history, sent, expected) in [
-        ("t+1 u+many !KEY", "t+1 u+2 u+3 KEY u+4", "pass Unrecorded pass run run"),
+        ("t+1 u+many !KEY", "t+1 u+2 u+3 KEY u+4", "listed Unrecorded pass run run"),
         // The next step is new.
         ("u+many", "u+2 u+3 version:1 u+4", "Unrecorded pass run run"),
         ("u+many version:1 A", "A u+2", "pass run"),

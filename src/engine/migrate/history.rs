@@ -5,14 +5,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::question::Repetitions;
 use super::record::{Header, Start, Summary, cast_doubt, default_database};
 use super::sources::Ledger;
-use super::still_applied::{are_still_applied, tables_created_after};
 use crate::cluster::Connector;
 use crate::cluster::journal::Journal;
 use crate::config::Settings;
 use crate::endpoint::run_once::{Doubt, EarlyCommit, Memory};
-use crate::engine::runtime::finished_run::sent_digest;
+use crate::engine::runtime::finished_run::{Fills, keeps_fills, remove_values, sent_digest};
+use crate::engine::runtime::still_applied::{Definitions, replaced_tables};
 use crate::failure::Failure;
 use crate::plan::Plan;
+use crate::repetition::evidence;
+use crate::sql::TableName;
 use crate::stored::migrate_entries::{self, Attempt};
 
 /// The most earlier runs of `migrate` that are read from the journal. Those that have changed nothing do not count.
@@ -46,6 +48,19 @@ pub(super) struct History {
     pub(super) open_runs: BTreeSet<String>,
     /// The statements that those have completed.
     pub(super) repetitions: Repetitions,
+}
+
+/// Takes the values of fills out of the journal's failed starts. A second start then asks where it would have replayed one.
+pub(crate) async fn remove_values_of_failed_starts(connector: &Connector, settings: &Settings) -> Result<(), Failure> {
+    let mut journal = Journal::new(connector.clone(), &settings.journal.database);
+    if journal.exists().await? {
+        let runs = journal.recent_migrate_runs(MAX_EARLIER_RUNS).await?;
+        for run in runs.iter().filter(|run| keeps_fills(run)) {
+            remove_values(&mut journal, &run.id, Fills::Remove).await;
+        }
+    }
+    journal.close().await;
+    Ok(())
 }
 
 /// The runs of all unfinished commands, except for `run`.
@@ -90,14 +105,8 @@ impl History {
             starts.iter().for_each(|start| start.append(&database, &mut memory));
             let later = found.starts[..places[places.len() - 1]].iter().flat_map(Start::writes);
             memory.written_since.extend(later.filter(|it| it.database == database).flat_map(|it| it.tables.clone()));
-            if are_still_applied(connector, &plans, last.summary.left_by_database.get(&database)).await? {
-                doubt_recreated(connector, &database, &mut memory, &last.until).await?;
-            } else if memory.is_own {
-                cast_doubt(&mut memory.completed, Doubt::SchemaChanged);
-                history.changed.push(database.clone());
-            } else {
-                memory.completed.iter_mut().filter(|one| one.write.is_none()).for_each(|one| one.digest = None);
-            }
+            let is_changed = weigh_evidence(connector, &database, &mut memory, &plans, last).await?;
+            history.changed.extend((is_changed && memory.is_own).then(|| database.clone()));
             history.plans.extend(plans.into_iter().filter(|_| memory.is_own));
             history.memories.entry(database).or_default().push(memory);
         }
@@ -105,22 +114,38 @@ impl History {
     }
 }
 
-/// Marks writes as in doubt if their table was created after `since` (UTC): a restore keeps the definition but may lose the rows.
-async fn doubt_recreated(
+/// Holds the completed statements against the live definitions. Returns whether somebody has changed those since the `last` start.
+async fn weigh_evidence(
     connector: &Connector,
     database: &str,
     memory: &mut Memory,
-    since: &str,
-) -> Result<(), Failure> {
-    let written: BTreeSet<&String> =
-        memory.completed.iter().flat_map(|one| &one.write).flat_map(|it| &it.tables).collect();
-    let recreated = tables_created_after(connector, database, &written, since).await?;
-    for one in memory.completed.iter_mut().filter(|one| one.write.is_some()) {
-        if one.tables.iter().any(|table| recreated.contains(table)) {
-            one.doubt = Some(Doubt::TableRecreated);
+    plans: &[Plan],
+    last: &Start,
+) -> Result<bool, Failure> {
+    let mut counted = Vec::from_iter(memory.completed.iter_mut().filter(|one| one.digest.is_some() && !one.undone));
+    let found = evidence(&Vec::from_iter(counted.iter().map(|one| &one.trace)));
+    counted.iter_mut().zip(found).for_each(|(one, evidence)| one.evidence = evidence);
+    if let Some(dialect) = plans.last().map(Plan::dialect) {
+        let now = Definitions::read(connector, plans.iter().flat_map(|plan| &plan.statements), dialect).await?;
+        if !now.changed(last.summary.left_by_database.get(database)).is_empty() {
+            cast_doubt(&mut memory.completed, Doubt::SchemaChanged);
+            // A schema change whose result is seen to be missing runs again, and the tool gets whatever the server says to it.
+            let undone = now.undone_names();
+            for one in memory.completed.iter_mut().filter(|one| one.is_shown()) {
+                one.digest.take_if(|_| !memory.is_own || undone.iter().any(|name| one.trace.concerns(name)));
+            }
+            return Ok(true);
         }
     }
-    Ok(())
+    // A restore keeps the definitions, and may lose the rows.
+    let unseen =
+        memory.completed.iter().filter(|one| !one.is_shown() && !one.is_after_stop).flat_map(|one| &one.tables);
+    let since = unseen.map(|table| (TableName::new(database, table), last.until.as_str())).collect();
+    if !replaced_tables(connector, &since).await.is_empty() {
+        let unseen = memory.completed.iter_mut().filter(|one| !one.is_shown() && one.digest.is_some());
+        unseen.for_each(|one| one.doubt = Some(Doubt::TableRecreated));
+    }
+    Ok(false)
 }
 
 /// The earlier attempts of tool commands that have not succeeded yet.

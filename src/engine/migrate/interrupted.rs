@@ -1,14 +1,12 @@
 //! Ends the run that an earlier `migrate` has left half-way, so that the command can begin.
 
-use std::collections::BTreeSet;
-
 use serde::Deserialize;
 
 use super::Migration;
-use super::still_applied::tables_created_after;
 use crate::cluster::journal::RunRow;
 use crate::endpoint::Seen;
 use crate::engine::runtime::reporter::{Listener, report_without_run};
+use crate::engine::runtime::still_applied::replaced_tables;
 use crate::engine::{Signals, Way, take_over};
 use crate::event::Event;
 use crate::failure::Failure;
@@ -25,7 +23,7 @@ impl Migration<'_> {
         signals: &mut Signals,
     ) -> Result<(), Failure> {
         let plan = Plan::deserialize(&run.plan).ok();
-        let has_new_table = self.has_table_created_after(plan.as_ref(), &run.started).await?;
+        let has_new_table = self.has_table_created_after(plan.as_ref(), &run.started).await;
         let (way, how) =
             if self.terms.forgets && has_new_table { (Way::Back, "aborted") } else { (Way::Forward, "finished") };
         let text = format!("An earlier start has left run {} half-way. It is {how} first.", run.id);
@@ -52,10 +50,9 @@ impl Migration<'_> {
         Err(self.with_next_start(why.into_iter().fold(closed, Failure::hint), is_restored))
     }
 
-    async fn has_table_created_after(&self, plan: Option<&Plan>, time: &str) -> Result<bool, Failure> {
-        let Some(table) = plan.and_then(|plan| plan.statements.last()?.table()) else { return Ok(false) };
-        let name = table.table.to_lowercase();
-        Ok(!tables_created_after(self.connector, &table.database, &BTreeSet::from([&name]), time).await?.is_empty())
+    async fn has_table_created_after(&self, plan: Option<&Plan>, time: &str) -> bool {
+        let table = plan.and_then(|plan| plan.statements.last()?.table());
+        !replaced_tables(self.connector, &table.map(|table| (table, time)).into_iter().collect()).await.is_empty()
     }
 
     /// Names both ways to start again. The likelier one is the next command.

@@ -65,13 +65,11 @@ mod refusal;
 mod resent;
 mod row_change;
 mod row_way;
-mod rows_left;
 mod shortcut;
 mod sources;
 mod stall;
 mod statement_plan;
 mod statements;
-mod still_applied;
 mod tool_session;
 mod unreplicated;
 mod without_run;
@@ -83,16 +81,17 @@ use serde_json::json;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-pub use answer::{Asking, OpenQuestion};
+pub use answer::{Asking, Decision, OpenQuestion};
 pub use bypass::Baseline;
 pub use dry_run::{Commits, DryRun, Forecast, RowForecast, Size, Step};
 pub(crate) use early_commit::NO_ROLLBACK;
 pub use history::CommandLine;
 use history::History;
+pub(crate) use history::remove_values_of_failed_starts;
 use locks::TableLocks;
 use question::Repetitions;
 pub use question::{Inquiry, Terms};
-use record::{Entry, Header, Summary, default_database, target_of};
+use record::{Entry, Header, Summary, default_database};
 use refusal::{ClientError, RefusalKind};
 use shortcut::Shortcut;
 use sources::Sources;
@@ -107,17 +106,20 @@ use super::runtime::node_state::provider;
 use super::runtime::notify::{News, message, send};
 use super::runtime::open_run::plan_of;
 use super::runtime::reporter::{Listener, report_without_run};
+use super::runtime::still_applied::Definitions;
 use super::{Signals, now};
 use crate::cluster::journal::{ENCLOSING_RUN_FIELD, Journal, NewRun};
 use crate::cluster::{ClusterError, Connector};
 use crate::config::{Address, Node, Settings};
-use crate::endpoint::run_once::{Answer, EarlyCommit, Stop, Target};
+use crate::consent::{Question, Risk, Subject, advice};
+use crate::endpoint::run_once::{EarlyCommit, Stop, list_id};
 use crate::endpoint::{Endpoint, Refused, Reply, Request, Write};
 use crate::engine::runtime::signals;
 use crate::engine::runtime::wait::Wait;
 use crate::event::Event;
 use crate::failure::{ExitCode, Failure};
 use crate::plan::Plan;
+use crate::repetition::{Answer, Evidence, Trace, evidence};
 use crate::report::run::Deploy;
 use crate::report::track::RunProgress;
 use crate::run::{RunKind, RunState, Tally};
@@ -141,8 +143,6 @@ pub struct Migration<'a> {
     command: Option<Command>,
     /// The plans that earlier attempts have completed, and whose statements the tool may send again.
     earlier: Vec<Plan>,
-    /// What the tool's row changes have written since the last failure, each with its run.
-    written: Vec<(String, Target)>,
     /// The plan that an earlier attempt had left half-way, and that this one has finished.
     resumed: Option<Plan>,
     /// The runs whose fills the journal keeps with their values, because a second start may replay them.
@@ -190,6 +190,8 @@ struct Command {
     known_writes: Vec<Write>,
     /// This run has discarded (`--forget`) or taken over the recorded progress of earlier attempts.
     changes_memory: bool,
+    /// The tool has committed a row change that is not known to be its bookkeeping.
+    has_written: bool,
     questions: usize,
     tally: Tally,
     /// The session that sent the last change, and when it got its answer.
@@ -197,6 +199,14 @@ struct Command {
 }
 
 impl Command {
+    /// The answer that lets the next start skip what this one has completed, if it would ask about any of that.
+    fn answer_for_next_start(&self) -> Option<Question> {
+        let trace = |plan: &Plan| Some(Trace::of(plan.sent.as_ref()?, plan.dialect(), default_database(plan)));
+        let traces = Vec::from_iter(self.plans.iter().filter_map(trace));
+        let would_ask = self.has_written || evidence(&Vec::from_iter(&traces)).iter().any(|it| *it != Evidence::Shown);
+        would_ask.then(|| Question::new(Risk::PassOver, &Subject::with_id(&list_id(self.writer.run())), ""))
+    }
+
     fn note_run(&mut self, plan: Plan, is_done: bool) {
         self.databases.insert(default_database(&plan).to_owned());
         self.known_writes.clear();
@@ -287,7 +297,6 @@ impl<'a> Migration<'a> {
             command_line,
             command,
             earlier,
-            written: Vec::new(),
             resumed: None,
             runs_with_fills: BTreeSet::new(),
             changed,
@@ -380,6 +389,7 @@ impl<'a> Migration<'a> {
             databases,
             known_writes,
             changes_memory,
+            has_written: false,
             questions,
             tally: Tally::default(),
             last_change,
@@ -413,7 +423,7 @@ impl<'a> Migration<'a> {
         self.repetitions.inherit(history.repetitions);
         endpoint.run_once().load(history.memories);
         if let Some(plan) = self.resumed.take() {
-            endpoint.run_once().confirm(default_database(&plan), &sent_digest(&plan).unwrap_or_default());
+            endpoint.run_once().note_resumed(default_database(&plan), &sent_digest(&plan).unwrap_or_default());
         }
         endpoint.run_once().stranded = history.stranded;
         if history.ledger.is_some() {
@@ -592,7 +602,6 @@ impl<'a> Migration<'a> {
         // A failure is kept in `unverified`.
         let _ = self.verify_shortcuts().await;
         let refusal = self.refusal.take().filter(|_| exit_code != 0);
-        let needs_consent = refusal.as_ref().is_some_and(|it| it.kind == RefusalKind::NeedsConsent);
         let mut refused = endpoint.refused();
         refused.retain(|one| self.command.as_ref().is_some_and(|command| one.at >= command.began));
         // The refusal that has ended the tool is reported by itself.
@@ -642,27 +651,14 @@ impl<'a> Migration<'a> {
         for database in command.databases.iter().filter(|_| exit_code != 0 && self.halted.is_none()) {
             let plans: Vec<&Plan> =
                 self.earlier.iter().chain(&command.plans).filter(|plan| default_database(plan) == database).collect();
-            let left = still_applied::current_fingerprints(self.connector, &plans).await;
-            summary.left_by_database.extend(left.ok().map(|left| (database.clone(), left)));
-        }
-        let run = command.writer.run();
-        self.written.extend(command.plans.iter().filter_map(target_of).map(|target| (run.to_owned(), target)));
-        if exit_code != 0 {
-            let mut written = endpoint.run_once().confirmed();
-            written.append(&mut self.written);
-            let plans = Vec::from_iter(self.earlier.iter().chain(&command.plans));
-            // After a repair of its source, a fill must run again, as under the plain client.
-            let may_be_repaired = endpoint.seen().met_bad_rows && !needs_consent;
-            let is_fill = |it: &Target| {
-                !may_be_repaired && plans.last().is_some_and(|plan| self.sources.is_of_new_columns(it, plan.dialect()))
-            };
-            summary.rows_left = Box::pin(rows_left::take(self.connector, endpoint, &written, &plans, is_fill)).await;
+            let Some(dialect) = plans.last().map(|plan| plan.dialect()) else { continue };
+            let now = Definitions::read(self.connector, plans.iter().flat_map(|plan| &plan.statements), dialect).await;
+            summary.left_by_database.extend(now.ok().map(|now| (database.clone(), now.left())));
         }
         if summary.goes_on {
             self.earlier.extend(command.plans.iter().cloned());
         } else {
             self.earlier.clear();
-            self.written.clear();
         }
         self.sources.end_run(summary.goes_on);
         let problems = last_look(self.connector, self.connector.nodes(), &sink.recorder()).await.problems;
@@ -683,10 +679,21 @@ impl<'a> Migration<'a> {
             let hint = "Starting the same command again finishes this statement, and goes on with the others.";
             failure = failure.hint(hint).next(command);
         }
+        let completed = self.command.as_ref().and_then(Command::answer_for_next_start);
+        if let Some(answer) = completed.filter(|_| error.kind == RefusalKind::NeedsConsent) {
+            let (option, (_, tail)) = (advice::option([&answer]), (self.terms.command_line)(&endpoint.seen()));
+            failure.hints.push(format!(
+                "At the next start, `{option}` skips the row changes that this one has completed. Leave it out if you undo or \
+                 correct one of them."
+            ));
+            if let Some(head) = failure.next.as_ref().and_then(|next| next.strip_suffix(&tail)) {
+                failure.next = Some(format!("{head} {option}{tail}"));
+            }
+        }
         let is_first = error.kind == RefusalKind::NeedsConsent && self.earlier.is_empty() && !self.is_service();
         let avoid = "A later statement may ask too. `--dry-run` shows all questions at once, and `--wait-for-answer 30m` holds the \
                      tool until you have answered.";
-        let repair = endpoint.seen().repair_step.map(|step| format!("{step} What has run is skipped afterwards."));
+        let repair = endpoint.seen().repair_step.map(str::to_owned);
         repair.into_iter().chain(is_first.then(|| avoid.to_owned())).fold(failure, Failure::hint)
     }
 
@@ -760,8 +767,7 @@ impl<'a> Migration<'a> {
                     command.known_writes.push(write.clone());
                 }
             }
-            let written = write.target.clone().map(|target| (command.writer.run().to_owned(), target));
-            self.written.extend(written.filter(|written| !self.written.contains(written)));
+            command.has_written |= write.digest.is_some() && !write.was_queried;
             if self.refusal.is_none() && write.was_queried {
                 command.noted.insert(write.database.clone(), command.plans.len());
             }

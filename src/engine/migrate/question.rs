@@ -180,7 +180,11 @@ impl Inquiry {
 
     /// The next command while it waits.
     pub(crate) fn answer_command(&self) -> String {
-        let answer = if advice::offered_option(&self.questions).is_some() { "--yes" } else { "--no" };
+        let answer = match self.questions.as_slice() {
+            questions if advice::offered_option(questions).is_some() => "--yes",
+            [question] if question.risk == Risk::PassOver => "--pass-over",
+            _ => "--no",
+        };
         format!("schema answer {} {answer}", self.id)
     }
 }

@@ -3,22 +3,23 @@
 //! An attempt is a run of `migrate`. Its schema changes are nested runs; its row changes and refusals are journal entries.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::sources::Ledger;
-use super::still_applied::Left;
 use crate::cluster::journal::{Journal, RunRow};
 use crate::ddl::ast::Kind;
-use crate::endpoint::run_once::{Completed, Doubt, EarlyCommit, Memory, RowsLeft, Stop, Target};
+use crate::endpoint::run_once::{Completed, Doubt, EarlyCommit, Memory, Stop, Target};
 use crate::endpoint::{Stall, Write};
 use crate::engine::runtime::finished_run::sent_digest;
+use crate::engine::runtime::still_applied::Left;
 use crate::failure::Failure;
 use crate::plan::Plan;
+use crate::repetition::Trace;
+use crate::report::run::one_line;
 use crate::run::{RunState, Tally};
-use crate::sql::tokens;
+use crate::sql::{has_secret_keyword, tokens};
 use crate::stored::migrate_entries;
 
 /// Exit codes from this value up mean that a signal ended the command.
@@ -73,7 +74,7 @@ pub(super) struct Entry {
     /// The databases whose definitions somebody had changed since the last attempt, which puts its statements in doubt.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) changed: Vec<String>,
-    /// The row changes of earlier attempts that a person has said the rows lack, as (run, digest). They run again.
+    /// The statements of earlier attempts that a person has let run again, as (run, digest).
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) lacking: Vec<(String, String)>,
     /// The other command lines whose progress this attempt has taken over, as (database, digest of the command line).
@@ -107,9 +108,6 @@ pub(super) struct Summary {
     pub(super) has_ignored_refusal: bool,
     /// By default database: the fingerprints of the changed objects after a failure. A retry detects outside changes by them.
     pub(super) left_by_database: BTreeMap<String, Left>,
-    /// The checksums of what the row changes had written, after a failure.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(super) rows_left: Vec<RowsLeft>,
     pub(super) tally: Tally,
 }
 
@@ -132,7 +130,7 @@ pub(super) fn default_database(plan: &Plan) -> &str {
 }
 
 /// What the statement of a plan writes. `None` for a schema change.
-pub(super) fn target_of(plan: &Plan) -> Option<Target> {
+fn target_of(plan: &Plan) -> Option<Target> {
     let (last, database) = (plan.statements.last()?, default_database(plan));
     if last.effect.kind == Kind::TruncateTable {
         return Some(Target::whole_rows(database, last.effect.names.clone()));
@@ -225,7 +223,7 @@ impl Start {
             }
             for (run, digest) in &entry.lacking {
                 let is_it = |one: &&mut Completed| one.run == *run && one.digest.as_ref() == Some(digest);
-                memory.completed.iter_mut().filter(is_it).for_each(|one| one.digest = None);
+                memory.completed.iter_mut().find(is_it).into_iter().for_each(|one| one.digest = None);
             }
             let is_unconfirmed = at + 1 == self.entries.len() && entry.done == self.plans.len() && self.was_killed();
             let unconfirmed = entry.commits.iter().filter(|_| is_unconfirmed);
@@ -247,11 +245,6 @@ impl Start {
         append_runs(usize::MAX, memory);
         if self.ends_unconfirmed && self.plans.last().is_some_and(|plan| default_database(plan) == database) {
             memory.completed.last_mut().into_iter().for_each(|last| last.doubt = Some(Doubt::Unconfirmed));
-        }
-        for left in self.summary.rows_left.iter().cloned().map(Arc::new) {
-            let is_covered = |(run, target): (&String, &Target)| *target == left.target && left.runs.contains(run);
-            let covered = memory.completed.iter_mut().filter(|one| one.written().is_some_and(is_covered));
-            covered.for_each(|one| one.rows_left = Some(Arc::clone(&left)));
         }
         let has_gone_on =
             memory.completed[own_from..].iter().any(|one| one.write.as_ref().is_none_or(|it| !it.was_queried));
@@ -278,18 +271,23 @@ impl Start {
         let is_batch = reads_rows && tokens(sql, plan.dialect()).iter().any(|token| token.is_word(sql, "LIMIT"));
         let one = match target_of(plan) {
             target @ Some(_) => {
-                let doubt = is_batch.then_some(Doubt::NeedsResult);
+                let doubt = is_batch.then_some(Doubt::NeedsResult).or(has_secret_keyword(sql).then_some(Doubt::Secret));
                 completed_write(Write { tables, target, digest, reads_rows, doubt, ..Write::default() })
             }
             None => Completed { digest, tables, ..Completed::default() },
         };
-        self.push(one, memory);
+        let trace = Trace::of(sql, plan.dialect(), default_database(plan));
+        self.push(Completed { summary: one_line(sql), trace, ..one }, memory);
     }
 
     /// Appends a completed statement. If an earlier attempt left the same one in doubt, that record is blanked: the rerun settles it.
     fn push(&self, one: Completed, memory: &mut Memory) {
         let is_earlier_self = |other: &&mut Completed| {
-            other.doubt.is_some() && other.run != self.run && one.digest.is_some() && other.digest == one.digest
+            // Of statements with secrets, the same digest does not show the same statement.
+            other.doubt.is_some_and(|doubt| doubt != Doubt::Secret)
+                && other.run != self.run
+                && one.digest.is_some()
+                && other.digest == one.digest
         };
         if let Some(earlier) = memory.completed.iter_mut().find(is_earlier_self) {
             *earlier = Completed::default();
@@ -300,7 +298,13 @@ impl Start {
 
 fn completed_write(write: Write) -> Completed {
     let (digest, tables, doubt) = (write.digest.clone(), write.tables.clone(), write.doubt);
-    Completed { digest, tables, doubt, write: Some(write), ..Completed::default() }
+    let summary = match &write.target {
+        _ if !write.text.is_empty() => write.text.clone(),
+        Some(target) if !tables.is_empty() => format!("a row change of {target}"),
+        _ => "a row change".to_owned(),
+    };
+    let trace = Trace::of_rows(write.target.iter().flat_map(Target::names));
+    Completed { digest, tables, doubt, summary, trace, write: Some(write), ..Completed::default() }
 }
 
 pub(super) fn cast_doubt(completed: &mut [Completed], doubt: Doubt) {

@@ -66,7 +66,7 @@ impl Migration<'_> {
         signals: &mut Signals,
     ) -> Option<ClientError> {
         let inquiry = open_question(stall, &self.terms, &self.settings.policy)?;
-        if self.is_accepted(&inquiry, sink, signals).await {
+        if self.ask(&inquiry, sink, signals).await.is_some() {
             return None;
         }
         let message = "This transaction needs your answer, and was rolled back.".to_owned();

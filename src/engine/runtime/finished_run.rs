@@ -35,15 +35,23 @@ pub(crate) async fn remove_values(journal: &mut Journal, id: &str, fills: Fills)
     }
 }
 
+/// Whether a second start of `migrate` may go on with this run.
+pub(crate) fn keeps_fills(run: &RunRow) -> bool {
+    run.kind == RunKind::Migrate && (run.state != RunState::Done || run.summary["goes_on"] == true)
+}
+
 async fn try_remove_values(journal: &mut Journal, id: &str, fills: Fills) -> Result<(), ClusterError> {
     let Some(run) = journal.run(id).await? else { return Ok(()) };
     let (mut masked, values) = without_values(run.clone());
-    let is_unfinished = run.state != RunState::Done || run.summary["goes_on"] == true;
-    let keeps_fills = run.kind == RunKind::Migrate && fills == Fills::KeepForSecondStart && is_unfinished;
+    let keeps_fills = fills == Fills::KeepForSecondStart && keeps_fills(&run);
     let mask = |body: &mut Value| {
-        if !(keeps_fills && body.get(FILLS_MEMBER).is_some()) {
-            values.mask(body);
+        if keeps_fills && body.get(FILLS_MEMBER).is_some() {
+            return;
         }
+        values.mask(body);
+        // A fill without its values must never run again.
+        let steps = body.get_mut(FILLS_MEMBER).and_then(|it| it.get_mut("steps")?.as_array_mut());
+        steps.into_iter().flatten().for_each(|step| step["may_replay"] = false.into());
     };
     journal.rewrite_entries(id, mask).await?;
     if run.state == RunState::Forgotten {

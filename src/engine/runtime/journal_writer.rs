@@ -459,6 +459,11 @@ impl JournalWriter {
         self.files = files;
     }
 
+    /// Leaves the tables of applied files in these databases as they are.
+    pub(crate) fn record_nothing_in(&mut self, is_meant: impl Fn(&String) -> bool) {
+        self.histories.retain(|database| !is_meant(database));
+    }
+
     /// Ends the run and gives the lease back.
     pub async fn finish(&mut self, state: RunState, summary: &Value) -> Result<(), JournalError> {
         self.finish_with(None, state, summary).await

@@ -1,15 +1,13 @@
 //! Reads from the journal what a run has applied.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use super::open_run::{plan_of, recorded_state};
 use crate::cluster::journal::{Journal, RunRow};
 use crate::cluster::{ClusterError, Session, snapshot_of};
-use crate::ddl::ast::Kind;
-use crate::plan::files::HISTORY_TABLE;
+use crate::plan::Plan;
 use crate::plan::files::planned::PlannedFile;
 use crate::plan::files::progress::records;
-use crate::plan::{Plan, PlannedStatement};
 use crate::run::{RunState, StatementResult, StatementState};
 use crate::verify::{Definition, Object};
 use crate::wanted::Declared;
@@ -53,42 +51,6 @@ pub(crate) async fn unfinished(journal: &mut Journal, run: &RunRow) -> Result<Op
         let next = state.results(&run_plan).into_iter().find(|result| !result.state.has_left_change())?.index;
         Some(Unfinished { records: records(&plan, state.reached()), plan, next })
     }))
-}
-
-/// A sentence on why the work of an unfinished run of files seems to be undone by a restore.
-///
-/// A database with a table of applied files shows that. In another one, a table whose rows the run has changed is newer than the run.
-pub(crate) async fn restored_since(journal: &mut Journal, run: &RunRow) -> Result<Option<String>, ClusterError> {
-    let Some(plan) = plan_of(run).filter(|plan| !plan.files.all.is_empty()) else { return Ok(None) };
-    let (id, databases) = (&run.id, plan.files.databases());
-    let tracked = journal.tracked_by(id, &databases).await?;
-    let definitions = plan.statements.iter().filter(|it| it.rows().is_none());
-    let drops_it = |it: &PlannedStatement| {
-        it.effect.kind == Kind::DropDatabase || it.effect.names.iter().any(|name| name.table == HISTORY_TABLE)
-    };
-    if run.is_open() && !tracked.is_empty() && !definitions.clone().any(drops_it) {
-        let intact = journal.with_begun_rows(id, &databases).await?;
-        let has_files = |name: &&String| plan.files.all.iter().any(|file| file.database == **name);
-        if let Some(database) = tracked.iter().filter(has_files).find(|name| !intact.contains(name)) {
-            return Ok(Some(format!("`{database}` was restored from a backup that is older than run {id}.")));
-        }
-    }
-    let altered = BTreeSet::from_iter(definitions.flat_map(|it| it.effect.names.iter().chain(&it.effect.tables)));
-    let applied = results(journal, run).await?.into_iter().filter(|result| result.state.has_left_change());
-    let changed = applied.filter_map(|result| plan.statement(result.index)).flat_map(|it| &it.effect.names);
-    for table in BTreeSet::from_iter(changed.filter(|it| !altered.contains(it) && !tracked.contains(&it.database))) {
-        const IS_NEWER: &str = "SET STATEMENT time_zone = '+00:00' FOR SELECT 1 FROM information_schema.tables WHERE \
-                                table_schema = ? AND table_name = ? AND create_time > ?";
-        let look = async |session: &mut Session| {
-            session.query_with(IS_NEWER, (&table.database, &table.table, &run.started)).await
-        };
-        // A state transfer makes the tables of one node anew.
-        let seen = Vec::from_iter(journal.connector().observe_all(look).await.into_iter().flatten());
-        if !seen.is_empty() && seen.iter().all(|rows| !rows.is_empty()) {
-            return Ok(Some(format!("{table} was made anew since run {id} changed its rows, as by a restore.")));
-        }
-    }
-    Ok(None)
 }
 
 /// The field of a run's summary that holds the [`program_digests`] at its end.

@@ -12,13 +12,15 @@ pub(crate) struct ScriptConfig {
     pub(crate) runs: bool,
     /// `placeholderReplacement`.
     pub(crate) has_placeholders: bool,
+    /// `executeInTransaction`.
+    pub(crate) has_transaction: bool,
     /// The first setting that is not understood.
     pub(crate) fault: Option<Obstacle>,
 }
 
 /// Reads the settings of the script `text` at `path`.
 pub(crate) fn script_config(path: &str, text: &str, reading: &Reading) -> ScriptConfig {
-    let mut config = ScriptConfig { runs: true, has_placeholders: true, fault: None };
+    let mut config = ScriptConfig { runs: true, has_placeholders: true, has_transaction: true, fault: None };
     for (number, line) in reading.script_config.iter().flat_map(|settings| settings.lines()).enumerate() {
         let line = line.trim();
         if line.is_empty() || line.starts_with(['#', '!']) {
@@ -34,11 +36,17 @@ pub(crate) fn script_config(path: &str, text: &str, reading: &Reading) -> Script
 impl ScriptConfig {
     fn apply_setting(&mut self, line: &str, text: &str, reading: &Reading) -> Result<(), (Cause, String)> {
         let (key, value) = line.split_once(['=', ':']).map_or((line, ""), |(key, value)| (key.trim(), value.trim()));
-        let unknown =
-            || (Cause::Text, format!("is not understood: `{key}` may decide what runs. Correct or remove it."));
+        let unknown = || {
+            (
+                Cause::Text,
+                format!(
+                    "is not understood: `{key}` may decide what runs. Correct it, or use `schema migrate -- flyway migrate`."
+                ),
+            )
+        };
         let switch = |value: &str| value.to_ascii_lowercase().parse::<bool>().map_err(|_| unknown());
         match key.to_ascii_lowercase().as_str() {
-            "executeintransaction" => drop(switch(value)?),
+            "executeintransaction" => self.has_transaction = switch(value)?,
             "placeholderreplacement" => self.has_placeholders = switch(value)?,
             "encoding" if text.is_ascii() || value.to_ascii_lowercase().starts_with("utf") => {}
             "encoding" => return Err((Cause::Text, format!("says that the script is in {value}. Save it as UTF-8."))),
@@ -55,7 +63,8 @@ impl ScriptConfig {
                     _ if condition.contains(['&', '|', '(']) || condition.matches('=').count() > 2 => {
                         return Err((
                             Cause::Condition,
-                            "has a condition that only Flyway evaluates. Use `schema migrate`.".to_owned(),
+                            "has a condition that only Flyway evaluates. Use `schema migrate -- flyway migrate`."
+                                .to_owned(),
                         ));
                     }
                     (Some((left, right)), _) => left.trim() == right.trim(),

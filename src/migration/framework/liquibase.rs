@@ -11,7 +11,7 @@ use super::{Evidence, marks};
 use crate::migration::{Cause, Direction, Obstacle};
 use crate::sql::{Dialect, Lexer, ServerVersion, TokenKind};
 
-const USE_UPDATE_SQL_ADVICE: &str = "Let Liquibase print the SQL (`liquibase update-sql`), and apply that.";
+const USE_LIQUIBASE: &str = "Let Liquibase run it: `schema migrate -- liquibase update`.";
 const NO_ROLLBACK: &str =
     "This changeset has no `--rollback`. Add one; `--rollback empty` says that nothing is to be undone.";
 const ROLLBACK_ELSEWHERE: &str = "Another changeset or file undoes this one. Let Liquibase print the SQL (`liquibase rollback-sql`), \
@@ -49,6 +49,8 @@ pub(crate) struct Head {
     pub(crate) key: String,
     pub(crate) runs_always: bool,
     pub(crate) runs_on_change: bool,
+    /// `runInTransaction:false`.
+    pub(crate) commits_each: bool,
     /// It is switched off, or for another database system.
     pub(crate) is_skipped: bool,
 }
@@ -110,9 +112,8 @@ impl Changeset {
     }
 
     fn apply_attribute(&mut self, word: &str) -> Result<(), (Cause, String)> {
-        let unknown = |cause| {
-            (cause, format!("The attribute `{word}` of this changeset is not understood. {USE_UPDATE_SQL_ADVICE}"))
-        };
+        let unknown =
+            |cause| (cause, format!("The attribute `{word}` of this changeset is not understood. {USE_LIQUIBASE}"));
         let (key, value) = word.split_once(':').unwrap_or((word, ""));
         let (written, value) = (value, value.trim_matches('"'));
         // A value from elsewhere is no mistake.
@@ -136,14 +137,16 @@ impl Changeset {
                 );
                 return Err((Cause::Condition, why));
             }
-            "splitstatements" | "rollbacksplitstatements" | "runintransaction" | "failonerror" => {
+            "runintransaction" => self.head.commits_each = !switch()?,
+            "splitstatements" | "rollbacksplitstatements" | "failonerror" => {
                 switch()?;
             }
+            // A changeset that comes again under another path is a question.
             "logicalfilepath" => {}
             "runwith" if value.eq_ignore_ascii_case("jdbc") => {}
             "context" | "contexts" | "contextfilter" | "labels" | "runwith" | "runwithspoolfile" => {
                 let why = format!(
-                    "Only Liquibase knows whether and how this changeset runs: it has `{word}`. {USE_UPDATE_SQL_ADVICE}"
+                    "Only Liquibase knows whether and how this changeset runs: it has `{word}`. {USE_LIQUIBASE}"
                 );
                 return Err((Cause::Condition, why));
             }
@@ -238,8 +241,7 @@ pub(crate) fn layout(text: &str, lines: &[Line<'_>], evidence: Evidence) -> Layo
         let Some((word, rest)) = directive(line).filter(|_| !is_ignored(&layout, line.start)) else { continue };
         let span = line.span();
         let fault = |why: &str| Obstacle::new(span.clone(), Cause::Text, why);
-        let condition =
-            |what: &str| Obstacle::new(span.clone(), Cause::Condition, format!("{what} {USE_UPDATE_SQL_ADVICE}"));
+        let condition = |what: &str| Obstacle::new(span.clone(), Cause::Condition, format!("{what} {USE_LIQUIBASE}"));
         match word.as_str() {
             "changeset" if line.is_quoted => layout.faults.push(fault(marks::QUOTED_MARK)),
             "changeset" => match Changeset::read(span.clone(), rest) {
@@ -268,6 +270,14 @@ pub(crate) fn layout(text: &str, lines: &[Line<'_>], evidence: Evidence) -> Layo
             }
             "include" | "includeall" if ["file:", "path:"].iter().any(|key| rest.to_lowercase().contains(key)) => {
                 layout.faults.push(condition("This line includes other files."));
+            }
+            "liquibase" if is_header(line) => {
+                let is_unknown =
+                    |word: &&str| word.contains(':') && !word.to_lowercase().starts_with("logicalfilepath:");
+                let unknown = words(rest).into_iter().find(is_unknown);
+                layout
+                    .faults
+                    .extend(unknown.map(|word| condition(&format!("The attribute `{word}` is not understood."))));
             }
             "property" => record_property(rest, &text[..span.start], &mut layout),
             _ => {}

@@ -24,8 +24,8 @@ pub(crate) enum Mark {
     Delimiter(String),
     /// Whether variables are replaced from here on.
     Variables(bool),
-    /// It changes nothing here.
-    Harmless,
+    /// Each statement of the file commits by itself.
+    NoTransaction,
     /// It begins as the framework's marks do, and is none that is known.
     Unknown,
 }
@@ -58,7 +58,7 @@ pub(crate) fn read(line: &Line<'_>) -> Option<(Framework, Mark)> {
         let mark = match words[1..] {
             [way @ ("up" | "down")] | [way @ ("up" | "down"), "notransaction"] => turn(way),
             ["statementbegin" | "statementend"] => Mark::Boundary,
-            ["no", "transaction"] => Mark::Harmless,
+            ["no", "transaction"] => Mark::NoTransaction,
             ["envsub", switch @ ("on" | "off")] if framework == F::Goose => Mark::Variables(switch == "on"),
             _ => Mark::Unknown,
         };
@@ -166,7 +166,7 @@ const fn up_mark(framework: Framework) -> Option<&'static str> {
 fn apply_mark(layout: &mut Layout, line: &Line<'_>, mark: Mark, length: usize) {
     let span = line.span();
     match mark {
-        Mark::Harmless => {}
+        Mark::NoTransaction => {}
         _ if line.is_quoted => layout.faults.push(Obstacle::new(span, Cause::Text, QUOTED_MARK)),
         Mark::Unknown => layout.faults.push(Obstacle::new(span, Cause::Text, UNKNOWN_MARK)),
         Mark::Turn(way) => {
@@ -249,7 +249,7 @@ mod tests {
             ("-- migrate:up env:test", Some((F::Dbmate, Mark::Unknown))),
             ("-- migrate: users to the new table", None),
             ("-- +goose Down", Some((F::Goose, Mark::Turn(Down)))),
-            ("-- +goose NO TRANSACTION", Some((F::Goose, Mark::Harmless))),
+            ("-- +goose NO TRANSACTION", Some((F::Goose, Mark::NoTransaction))),
             ("-- +goose ENVSUB ON", Some((F::Goose, Mark::Variables(true)))),
             ("-- +goose StatementBegin", Some((F::Goose, Mark::Boundary))),
             ("-- +goose Backwards", Some((F::Goose, Mark::Unknown))),

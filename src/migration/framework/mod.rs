@@ -9,6 +9,7 @@ pub(super) mod marks;
 mod notes;
 pub(super) mod own_tables;
 pub(super) mod placeholder;
+pub(super) mod transaction;
 
 use std::collections::BTreeMap;
 use std::str::FromStr;

@@ -5,6 +5,7 @@ pub(crate) mod analyzer;
 pub(crate) mod autocommit;
 pub(crate) mod data_loss;
 pub(crate) mod dependents;
+pub(in crate::plan) mod framework_transaction;
 pub(crate) mod idempotence;
 pub(crate) mod input;
 pub(crate) mod name_gaps;

@@ -2,6 +2,7 @@
 
 use super::analyzer::StatementAnalyzer;
 use super::autocommit::without_autocommit;
+use super::framework_transaction::{BEGINS_SQL, Bounds, ENDS_SQL, WHY_ADDED};
 use super::input::Input;
 use super::named_objects::routine;
 use crate::consent::Subject;
@@ -87,6 +88,7 @@ impl Analyzer<'_> {
         let mut files: Vec<FileSummary> = Vec::new();
         for text in self.texts {
             database = text.databases.first().cloned().or(database);
+            let bounds = Bounds::of(text, self.way, self.profile.settings.dialect);
             let file = text.visit_with_answers(self.way, self.profile.settings.dialect, |statement, answers| {
                 let kind = crate::ddl::parse(statement.text, statement.dialect).kind;
                 if kind == Kind::Unknown {
@@ -97,7 +99,7 @@ impl Analyzer<'_> {
                 }
                 let as_written = Run { database: database.clone(), ..Run::default() };
                 let left_out = || Some(StatementRole::LeftOut(EXPANDED_CALL_SKIP_REASON));
-                let runs: Vec<(&Run, Option<StatementRole>)> = match text.runs.get(&statement.offset) {
+                let mut runs: Vec<(&Run, Option<StatementRole>)> = match text.runs.get(&statement.offset) {
                     None => vec![(&as_written, None)],
                     Some(Runs::Unclear(why)) => {
                         vec![(
@@ -110,10 +112,16 @@ impl Analyzer<'_> {
                         runs.iter().map(|run| (run, if run.sql.is_none() { left_out() } else { None })).collect()
                     }
                 };
+                let [begins, ends] =
+                    [BEGINS_SQL, ENDS_SQL].map(|sql| Run { sql: Some(sql.to_owned()), ..as_written.clone() });
+                let added = |run| (run, Some(StatementRole::LeftOut(WHY_ADDED)));
+                runs.splice(..0, bounds.firsts.contains(&statement.offset).then(|| added(&begins)));
+                runs.extend(bounds.lasts.contains(&statement.offset).then(|| added(&ends)));
                 let turns = runs.iter().flat_map(|run| tenants_to_run_for(text, kind).map(move |tenant| (run, tenant)));
                 for ((run, known), tenant) in turns {
                     written += 1;
                     let whole = run.sql.as_deref().unwrap_or(statement.text);
+                    let is_added = *known == Some(StatementRole::LeftOut(WHY_ADDED));
                     let parts = instead
                         .get(&written)
                         .map_or_else(|| vec![whole], |parts| parts.iter().map(String::as_str).collect());
@@ -131,10 +139,10 @@ impl Analyzer<'_> {
                             database,
                             known: known.clone().filter(|_| at == 0),
                             part_of: PartOf { written, number: at + 1, of: parts.len() },
-                            written: Some(statement.text).filter(|written| *written != part),
+                            written: Some(statement.text).filter(|written| *written != part && !is_added),
                             question_id: (whole != part)
                                 .then(|| Subject::statement(database.unwrap_or_default(), whole).id().into_owned()),
-                            answers,
+                            answers: if is_added { &[] } else { answers },
                             steps: steps.map(|(database, sql)| (database.as_deref(), sql.as_str())).collect(),
                             routine: (!run.procedures.is_empty())
                                 .then(|| routine(part, statement.dialect, database, &run.procedures))

@@ -10,6 +10,7 @@ use crate::dml::{
     Change, Chunks, MatchedRows, Name, READS_ITSELF, SessionUse, Verb, change, check_own_reads, chunks, grouped_joins,
     inserts_missing_rows, reads_of_own_children,
 };
+use crate::plan::analyze::framework_transaction::{WHY_ADDED, WHY_NOT_CHUNKED};
 use crate::plan::analyze::role::{next_isolation, sets_session_isolation};
 use crate::plan::facts::TableName;
 use crate::plan::{Analysis, Level, Need, Right, StatementRole, When};
@@ -258,8 +259,9 @@ pub(crate) fn needs(change: &Change, database: Option<&str>) -> Vec<Need> {
 pub(crate) fn assign_transactions(analyses: &mut [Analysis]) {
     let ends = |analysis: &Analysis| matches!(analysis.role, StatementRole::Change | StatementRole::Unsupported(_));
     for session in analyses.split_mut(ends) {
-        let (mut unit, mut last_open) = (0, None);
+        let (mut unit, mut last_open, mut is_of_framework) = (0, None, false);
         for analysis in session {
+            is_of_framework ^= analysis.role == StatementRole::LeftOut(WHY_ADDED);
             let Some(rows) = &mut analysis.backfill.rows else { continue };
             let (open, without_autocommit) = (rows.transaction, rows.without_autocommit);
             let goes_on = rows.archives && unit > 0 || open.is_some() && open == last_open;
@@ -272,7 +274,8 @@ pub(crate) fn assign_transactions(analyses: &mut [Analysis]) {
                 rows.chunks = None;
             }
             if without_autocommit {
-                analysis.backfill.whole.get_or_insert_with(|| "autocommit is off".to_owned());
+                let why = if is_of_framework { WHY_NOT_CHUNKED } else { "autocommit is off" };
+                analysis.backfill.whole.get_or_insert_with(|| why.to_owned());
             }
         }
     }

@@ -66,11 +66,23 @@ fn sets_up_session(kind: Kind) -> bool {
     matches!(kind, Kind::Set | Kind::SetRole | Kind::Use) || kind.class() == Class::Transaction
 }
 
+/// The applied statements that run again, by their offsets.
+#[derive(Debug, Default)]
+pub(crate) struct Repeated {
+    pub(crate) offsets: BTreeSet<usize>,
+    /// No row change is skipped, so a value that the file computes for them may be computed anew.
+    pub(crate) is_complete: bool,
+}
+
 /// Where a partly applied file resumes.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Rest {
     /// The offsets of the statements that do not run again.
     pub(crate) passed: BTreeSet<usize>,
+    /// The offset of each applied statement, with its digest.
+    pub(crate) applied: Vec<(usize, String)>,
+    /// How many of those run again.
+    pub(crate) repeated: usize,
     /// The number and the line of the first statement after those that have run; `None` if there is none.
     pub(crate) begins: Option<(usize, usize)>,
 }
@@ -85,12 +97,17 @@ pub(crate) struct Mismatch {
 }
 
 /// Finds the statements with the digests `applied` at the beginning of a file.
-pub(crate) fn rest_after_applied(text: &Text, applied: &[String], dialect: Dialect) -> Result<Rest, Mismatch> {
+pub(crate) fn rest_after_applied(
+    text: &Text,
+    applied: &[String],
+    again: &Repeated,
+    dialect: Dialect,
+) -> Result<Rest, Mismatch> {
     let (mut walk, mut why, mut is_unrelated) = (Walk { applied, ..Walk::default() }, None, !applied.is_empty());
     let read = text.visit_statements(Direction::Up, dialect, |statement| {
         is_unrelated &=
             !applied.contains(&digest(statement.text)) && !applied.contains(&unredacted_digest(statement.text));
-        why = why.take().or_else(|| walk.skip_or_run(statement).err());
+        why = why.take().or_else(|| walk.skip_or_run(statement, again).err());
         Ok(())
     });
     let lacks = (!walk.applied.is_empty()).then(|| "A statement that has run is no longer in the file.".to_owned());
@@ -118,12 +135,15 @@ struct Walk<'a> {
 }
 
 impl Walk<'_> {
-    fn skip_or_run(&mut self, statement: &Statement<'_>) -> Result<(), String> {
+    fn skip_or_run(&mut self, statement: &Statement<'_>, again: &Repeated) -> Result<(), String> {
         self.number += 1;
         let kind = crate::ddl::parse(statement.text, statement.dialect).kind;
         let (uses, line) = (SessionUse::of(statement.text, statement.dialect), statement.position.line);
         let (place, own) = (format!("Statement {} (line {line})", self.number), (line, digest(statement.text)));
         let lacks_value = uses.looks_back && !self.has_changed_rows || !uses.reads.is_subset(&self.variables);
+        let lost_value = || format!("{place} needs a value that an applied statement had left in the session.");
+        // A value from tables, the clock or lost session state could be another one now.
+        let may_be_computed = !lacks_value && (again.is_complete || !(uses.reads_tables || uses.is_volatile));
         let runs = match self.applied.split_first() {
             // That a procedure takes a secret is known only once the plan has read its body.
             Some((expected, later))
@@ -131,25 +151,32 @@ impl Walk<'_> {
                     || *expected == unredacted_digest(statement.text)
                     || kind == Kind::Call && expected == SECRET_DIGEST_PLACEHOLDER =>
             {
+                let is_asked_for = again.offsets.contains(&statement.offset);
+                if is_asked_for && lacks_value && kind.class() != Class::Ddl && !self.rest.passed.is_empty() {
+                    return Err(lost_value());
+                }
+                let serves_them = matches!(kind, Kind::Query | Kind::Do | Kind::Prepare | Kind::Deallocate);
+                let runs = is_asked_for || serves_them && may_be_computed && !again.offsets.is_empty();
+                self.rest.applied.push((statement.offset, expected.clone()));
+                self.rest.repeated += usize::from(runs);
                 (self.applied, self.last) = (later, own);
-                false
+                runs
             }
-            // A SET from tables, the clock or lost session state is not repeated: it could give another value now.
-            Some(_) if sets_up_session(kind) => !(lacks_value || uses.reads_tables || uses.is_volatile),
+            Some(_) if sets_up_session(kind) => may_be_computed,
             Some(_) => return Err(format!("{place} is not the one that has run in its place.")),
             // A plan does not show whether equal neighbours on one line are one statement in parts, or two.
             None if own == self.last => return Err(format!("{place} may have run already.")),
             // The variables in the body of a stored program are read only when it is called.
             None if lacks_value && kind.class() != Class::Ddl && !self.rest.passed.is_empty() => {
-                return Err(format!("{place} needs a value that an applied statement had left in the session."));
+                return Err(lost_value());
             }
             None => {
                 self.rest.begins.get_or_insert((self.number, line));
-                self.has_changed_rows |= kind.class() == Class::Dml;
                 true
             }
         };
         if runs {
+            self.has_changed_rows |= kind.class() == Class::Dml;
             self.variables.extend(uses.sets);
         } else {
             self.variables
@@ -168,7 +195,8 @@ mod tests {
     fn goes_on(applied: &[&str], file: &str) -> Result<String, String> {
         let (dialect, text) = (Dialect::new("10.11.19".parse().unwrap()), Text::new("f.sql", file));
         let applied: Vec<String> = applied.iter().copied().map(digest).collect();
-        let rest = rest_after_applied(&text, &applied, dialect).map_err(|mismatch| mismatch.why)?;
+        let rest =
+            rest_after_applied(&text, &applied, &Repeated::default(), dialect).map_err(|mismatch| mismatch.why)?;
         let mut runs = Vec::new();
         let collect = |statement: &Statement<'_>| {
             runs.push(statement.text.to_owned());

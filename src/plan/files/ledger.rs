@@ -97,6 +97,14 @@ impl Ledger {
         Some((&record.run, record.applied.as_ref()?))
     }
 
+    /// The runs that have applied the parts of a partly applied file, oldest first.
+    pub(crate) fn partial_runs(&self, name: &str) -> Vec<&str> {
+        let records =
+            self.named(name).and_then(|newest| self.records.get(&newest.id.name)).map_or(&[][..], Vec::as_slice);
+        let whole = records.iter().rposition(|record| record.state != FileState::Partial);
+        records[whole.map_or(0, |at| at + 1)..].iter().map(|record| record.run.as_str()).collect()
+    }
+
     /// The records of the files that are partly applied now.
     pub(crate) fn partial_mut(&mut self) -> impl Iterator<Item = &mut Record> {
         self.records
@@ -119,9 +127,11 @@ impl Ledger {
     }
 
     /// A record with this file's checksum and file name, in another folder. It may be of the same file in another checkout.
+    /// A changeset keeps its author and id when its changelog is renamed, which `logicalFilePath` allows.
     pub(crate) fn find_namesake(&self, id: &FileId) -> Option<&Record> {
+        let own_name = |name| changeset_key(name).unwrap_or_else(|| file_name(name));
         self.newest()
-            .find(|record| record.id.checksum == id.checksum && file_name(&record.id.name) == file_name(&id.name))
+            .find(|record| record.id.checksum == id.checksum && own_name(&record.id.name) == own_name(&id.name))
     }
 
     /// The newest record with this file's checksum and name, ignoring leading folders. The checksum matters because names such as
@@ -140,6 +150,10 @@ pub(crate) fn same_name(one: &str, other: &str) -> bool {
         |long: &str, short: &str| long.strip_suffix(short).is_some_and(|rest| rest.is_empty() || rest.ends_with('/'));
     let is_elsewhere = (one.starts_with('/') || other.starts_with('/')) && file_name(one) == file_name(other);
     ends(one, other) || ends(other, one) || is_elsewhere && Rank::is_one_migration(one, other)
+}
+
+fn changeset_key(name: &str) -> Option<&str> {
+    Some(name.split_once(CHANGESET_MARK)?.1)
 }
 
 /// The last part of a path, with its changeset.

@@ -58,13 +58,20 @@ pub struct PlannedFile {
     /// The digests of the file's first statements, where earlier runs have applied these. `None` if that is unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub applied: Option<Vec<String>>,
+    /// How many of those statements this run begins with, because the user lets them run again.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub repeated: usize,
 }
 
 impl PlannedFile {
     pub(crate) fn new(database: &str, id: &FileId, in_folder: bool, state: FileState) -> Self {
         let FileId { name, checksum } = id.clone();
-        Self { file: None, database: database.to_owned(), name, checksum, in_folder, state, applied: None }
+        Self { file: None, database: database.to_owned(), name, checksum, in_folder, state, applied: None, repeated: 0 }
     }
+}
+
+fn is_zero(count: &usize) -> bool {
+    *count == 0
 }
 
 /// What became of a file in a database.

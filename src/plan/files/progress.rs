@@ -51,7 +51,8 @@ pub(crate) fn records(plan: &Plan, reached: Reached) -> Vec<PlannedFile> {
         stopped.insert(&file.database);
         if own.iter().any(|one| one.touches_cluster() && one.index <= begun) {
             let earlier = file.applied.clone().filter(|_| begun == done);
-            let applied = earlier.zip(digests(own, done)).map(|(earlier, now)| [earlier, now].concat());
+            let new = digests(own, done).map(|now| Vec::from_iter(now.into_iter().skip(file.repeated)));
+            let applied = earlier.zip(new).map(|(earlier, new)| [earlier, new].concat());
             records.push(PlannedFile { state: FileState::Partial, applied, ..file.clone() });
         }
     }

@@ -9,6 +9,7 @@ use crate::ddl::ast::{Body, Class, Kind, Scope};
 use crate::dml::SessionUse;
 use crate::migration::{Direction, Text};
 use crate::plan::analyze::autocommit::is_autocommit;
+use crate::plan::analyze::framework_transaction::Bounds;
 use crate::plan::check::Finding;
 use crate::plan::facts::TableName;
 use crate::plan::{Plan, StatementRole, role};
@@ -29,7 +30,8 @@ pub(crate) fn order_with_session_resets(texts: Vec<Text>, way: Direction, dialec
             session.follow(statement);
             Ok(())
         });
-        let together = if session.is_of_a_tenant { 1 } else { text.databases.len().max(1) };
+        let has_transaction = text.databases.len() > 1 && !Bounds::of(&text, way, dialect).firsts.is_empty();
+        let together = if session.is_of_a_tenant || has_transaction { 1 } else { text.databases.len().max(1) };
         for databases in text.databases.chunks(together) {
             turns.extend(reset.take());
             turns.push(Text { databases: databases.to_vec(), ..text.clone() });

@@ -17,6 +17,8 @@ use crate::sql::{Dialect, TableName, tokens};
 /// The name of a revert's SQL in its plan. A text named `revert` would be read as a down migration.
 pub(crate) const REVERT_TEXT_NAME: &str = "inverses";
 
+use crate::plan::redact::{NO_INVERSE_KEPT, must_withhold};
+
 /// The SQL that undoes a run's applied statements, and what it cannot undo.
 #[derive(Debug, Default)]
 pub(crate) struct Revert {
@@ -49,7 +51,9 @@ impl Revert {
                     revert.cannot_undo(statement, &why);
                 }
             } else if let Some(rollback) = &statement.rollback {
-                if let Some(sql) = &rollback.sql {
+                if rollback.sql.is_some() && must_withhold(statement) {
+                    revert.cannot_undo(statement, NO_INVERSE_KEPT);
+                } else if let Some(sql) = &rollback.sql {
                     revert.switch_time_zone(time_zone_sets(statement, dialect));
                     revert.add_inverse(statement, sql, earlier);
                     if !swapped_back.contains(&statement.index) {

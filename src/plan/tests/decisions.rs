@@ -164,8 +164,9 @@ fn plans_differ_by_a_text_a_database_or_a_rollback() {
 #[test]
 fn rows_are_compared_after_they_have_crossed_between_two_schemas() {
     for (sql, auto, always) in [
-        ("ALTER TABLE t ADD n INT, FORCE", 1, 1),
+        ("ALTER TABLE t MODIFY a INT, FORCE", 1, 1),
         // A shadow table has a proof of its own.
+        ("ALTER TABLE t ADD n INT, FORCE", 0, 1),
         ("ALTER TABLE t MODIFY a BIGINT", 0, 1),
         ("ALTER TABLE t ADD n INT", 0, 1),
         ("CREATE INDEX i ON t (a)", 0, 1),

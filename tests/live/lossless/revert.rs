@@ -41,6 +41,12 @@ const USUAL: Case = Case {
 
 const CASES: &[Case] = &[
     Case {
+        name: "a_prepared_default_goes_back",
+        change: "SET @sql = 'ALTER TABLE t ADD state CHAR(9) DEFAULT ''open'''; PREPARE s FROM @sql; EXECUTE s",
+        then: ("SELECT COUNT(*) FROM information_schema.columns WHERE table_schema = 'shop' AND table_name = 't'", "4"),
+        ..USUAL
+    },
+    Case {
         name: "digits_are_not_rounded",
         change: "ALTER TABLE t MODIFY d DECIMAL(11,5)",
         keeps_old: true,

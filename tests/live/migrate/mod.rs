@@ -80,7 +80,7 @@ fn migrate(sandbox: &Sandbox, options: &[&str], command: &Command) -> Command {
     through(&config(sandbox, "25ms"), options, command)
 }
 
-fn through(config: &Path, options: &[&str], command: &Command) -> Command {
+pub fn through(config: &Path, options: &[&str], command: &Command) -> Command {
     let mut through = program();
     through.arg("--config").arg(config).arg("migrate").args(options).arg("--").arg(command.get_program());
     through.args(command.get_args());
@@ -97,7 +97,7 @@ fn client(sandbox: &Sandbox, database: &str, sql: &str) -> Command {
     command
 }
 
-fn ran(mut command: Command) -> Ran {
+pub fn ran(mut command: Command) -> Ran {
     command.output().unwrap().into()
 }
 

@@ -8,8 +8,9 @@ use mysql_async::prelude::Queryable;
 use super::{columns, config, follow_next, ran, script, through};
 use crate::folders::{assert_says, value};
 use crate::referee::snapshot::Snapshot;
+use crate::repetitions::{accepting, listed_id};
 use crate::running::assert_equal;
-use crate::support::{Ran, Test, database, shared, until};
+use crate::support::{Ran, Test, database, schema, shared, until};
 
 pub fn tests() -> Vec<Test> {
     vec![
@@ -22,7 +23,10 @@ pub fn tests() -> Vec<Test> {
         test!(Full, a_statement_of_every_start_undoes_no_later_one),
         test!(Quick, after_an_error_of_the_tool_and_a_cleanup),
         test!(Quick, calls_and_files_run_once),
-        test!(Full, a_row_change_is_skipped_only_while_the_rows_have_it),
+        test!(Full, one_question_lists_the_row_changes),
+        test!(Full, a_waiting_second_start_can_skip),
+        test!(Full, a_corrected_secret_is_not_taken_for_the_old_one),
+        test!(Full, purge_removes_the_values_of_a_failed_start),
         test!(Full, a_row_change_whose_source_was_repaired_is_asked_about),
         test!(Full, a_commit_at_a_kill_is_asked_about),
         test!(Full, the_ddl_of_a_block_has_not_passed_the_endpoint),
@@ -34,49 +38,94 @@ pub fn tests() -> Vec<Test> {
     ]
 }
 
-const AFTER_A_KILL: &str = "has left no checksum";
+const LISTED: &str = "has completed these changes";
 
 fn start(sandbox: &Sandbox, options: &[&str], command: &Command) -> Ran {
     ran(through(&config(sandbox, "10s"), options, command))
 }
 
-/// The option that gives this answer to the last question.
-pub(super) fn accepting(asked: &Ran, answer: &str) -> String {
-    let option = asked.stderr.split('`').rfind(|piece| piece.starts_with(&format!("--accept {answer}@")));
-    option.unwrap_or_else(|| panic!("nothing was asked: {}", asked.stderr)).replace(' ', "=")
-}
-
-async fn a_row_change_is_skipped_only_while_the_rows_have_it() -> Result<(), Error> {
+async fn one_question_lists_the_row_changes() -> Result<(), Error> {
+    const SQL: &str = "update item set price = price * 100; insert into item values (3, 7, 1); rename table a to x, b to a, x to b; \
+                       alter table item add note int; alter table item add unique (code)";
     let sandbox = shared().await;
     database(&sandbox, "taken_back").await;
     let by_hand = async |sql| sandbox.nodes()[0].execute_in("taken_back", sql).await;
-    let prices = async || value(&sandbox, "select group_concat(price order by id) from taken_back.item").await;
+    let rows =
+        "select concat_ws(' ', group_concat(price order by id), (select * from taken_back.a)) from taken_back.item";
     by_hand(
-        "create table item (id int primary key, price int, code int); insert into item values (1, 5, 1), (2, 6, 1)",
+        "create table item (id int primary key, price int, code int); insert into item values (1, 5, 1), (2, 6, 1); \
+         create table a (id int primary key) select 1 id; create table b (id int primary key) select 2 id",
     )
     .await?;
-    let tool =
-        script(&sandbox, "taken_back", "update item set price = price * 100; alter table item add unique (code)");
-    start(&sandbox, &[], &tool).expect_code(1);
-
-    // Neither another column nor a new row speaks against the change.
-    by_hand("update item set code = 2; insert into item values (3, 7, 3)").await?;
-    assert_says(&start(&sandbox, &[], &tool).expect_code(1), &["an earlier start has run them: 1"]);
-    assert_eq!(prices().await?, "500,600,7");
-
+    let tool = script(&sandbox, "taken_back", SQL);
+    start(&sandbox, &["--yes"], &tool).expect_code(1);
     by_hand("update item set price = price / 100 where id < 3").await?;
-    let mut answer = String::new();
-    // The start that has asked does not vouch for the rows that it has found.
-    for _ in 0..2 {
-        let asked = start(&sandbox, &[], &tool).expect_code(1);
-        assert_says(&asked, &["not seen to be as it has left them"]);
-        answer = accepting(&asked, "run-again");
-    }
-    start(&sandbox, &[&answer], &tool).expect_code(1);
+
+    let asked = start(&sandbox, &["--yes"], &tool).expect_code(1);
+    assert_says(&asked, &["update item set price = price * 100, 2 rows", "insert into item", "rename table a to x"]);
+    assert!(!asked.stderr.contains("add note") && !asked.stderr.contains("Next:"), "{}", asked.stderr);
+    let again = format!("--accept=run-again@{}", listed_id(&asked, "update item").unwrap());
+    let answers = ["--yes", &again, &accepting(&asked, "pass-over")];
+    start(&sandbox, &answers, &tool).expect_code(1);
+    assert_eq!(value(&sandbox, rows).await?, "500,600,7 2");
+
+    // The answers are still on the command line, and do not run the change a third time.
     by_hand("update item set code = id").await?;
-    // The answer is still on the command line, and does not run the change a third time.
-    start(&sandbox, &[&answer], &tool).expect_code(0);
-    assert_eq!(prices().await?, "500,600,700");
+    let asked = start(&sandbox, &answers, &tool).expect_code(1);
+    assert!(listed_id(&asked, "insert into item").is_none(), "{}", asked.stderr);
+    start(&sandbox, &["--yes", &accepting(&asked, "pass-over")], &tool).expect_code(0);
+    assert_eq!(value(&sandbox, rows).await?, "500,600,7 2");
+    Ok(())
+}
+
+async fn a_waiting_second_start_can_skip() -> Result<(), Error> {
+    let sandbox = shared().await;
+    database(&sandbox, "waiting").await;
+    let by_hand = async |sql| sandbox.nodes()[0].execute_in("waiting", sql).await;
+    by_hand("create table t (id int primary key, n int); insert into t values (1, 1), (2, 0)").await?;
+    let tool = script(&sandbox, "waiting", "update t set n = n * 100; insert into t values (2, 5)");
+    start(&sandbox, &[], &tool).expect_code(1);
+    by_hand("delete from t where id = 2").await?;
+    let mut second = through(&config(&sandbox, "10s"), &["--wait-for-answer", "2m"], &tool);
+    let mut second = second.stderr(Stdio::piped()).spawn().unwrap();
+    let next = super::line_with(&mut second, "Next: schema answer");
+    schema(&sandbox, &["answer", next.split_whitespace().nth_back(1).unwrap(), "--pass-over"]).expect_code(0);
+    assert!(second.wait().unwrap().success());
+    assert_eq!(value(&sandbox, "select sum(n) from waiting.t").await?, "105");
+    Ok(())
+}
+
+async fn a_corrected_secret_is_not_taken_for_the_old_one() -> Result<(), Error> {
+    let sandbox = shared().await;
+    database(&sandbox, "locked").await;
+    let made =
+        "create table account (id int primary key, role char(9), password char(9), old int) select 1 id, 'guest' role";
+    sandbox.nodes()[0].execute_in("locked", made).await?;
+    let tool = |role: &str| {
+        let mut tool = Command::new("/bin/sh");
+        let client = r#"mariadb --defaults-file="$0" -h"$MYSQL_HOST" -P"$MYSQL_TCP_PORT" locked -e "$SQL""#;
+        let sql = format!("update account set password = '!' where role = '{role}'; alter table account drop old");
+        tool.args(["-c", client]).arg(sandbox.app_cnf()).env("SQL", sql);
+        tool
+    };
+    let unseen = accepting(&start(&sandbox, &[], &tool("guests")).expect_code(1), "pass-over");
+    let asked = start(&sandbox, &["--yes", &unseen], &tool("guest")).expect_code(1);
+    assert_says(&asked, &["may hold a secret"]);
+    start(&sandbox, &["--yes", &unseen, &accepting(&asked, "run-again")], &tool("guest")).expect_code(0);
+    assert_eq!(value(&sandbox, "select password from locked.account").await?, "!");
+    Ok(())
+}
+
+async fn purge_removes_the_values_of_a_failed_start() -> Result<(), Error> {
+    let sandbox = shared().await;
+    database(&sandbox, "purged").await;
+    sandbox.nodes()[0].execute_in("purged", "create table t (id int primary key) select 1 id").await?;
+    let sql = "alter table t add iban char(9); update t set iban = 'DE89x17'; alter table nosuch add a int";
+    start(&sandbox, &[], &script(&sandbox, "purged", sql)).expect_code(1);
+    let kept = "select count(*) > 0 from galera_schema.journal where body like '%DE89x17%' or body like '%\"may_replay\":true%'";
+    assert_eq!(value(&sandbox, kept).await?, "1");
+    schema(&sandbox, &["purge", "--yes"]).expect_code(0);
+    assert_eq!(value(&sandbox, kept).await?, "0");
     Ok(())
 }
 
@@ -128,13 +177,9 @@ async fn a_commit_at_a_kill_is_asked_about() -> Result<(), Error> {
     let rows = async || value(&sandbox, "select group_concat(n order by n) from at_a_kill.log").await.unwrap();
     until("it has committed after the kill", async || rows().await == "2").await;
 
-    let mut answers = Vec::new();
-    for words in [AFTER_A_KILL, "unknown whether it was committed"] {
-        let asked = start(&sandbox, &Vec::from_iter(answers.iter().map(String::as_str)), &tool).expect_code(1);
-        assert_says(&asked, &[words]);
-        answers.push(accepting(&asked, "pass-over"));
-    }
-    start(&sandbox, &[&answers[0], &answers[1]], &tool).expect_code(0);
+    let asked = start(&sandbox, &[], &tool).expect_code(1);
+    assert_says(&asked, &["insert into first", "unknown whether it was committed"]);
+    start(&sandbox, &[&accepting(&asked, "pass-over")], &tool).expect_code(0);
     assert_eq!(rows().await, "2");
     Ok(())
 }
@@ -253,8 +298,8 @@ async fn bound_values_tell_row_changes_apart() -> Result<(), Error> {
         command.args(["-r", TOOL]).arg(sandbox.app_cnf()).env("VALUES", values);
         command
     };
-    start(&sandbox, &[], &tool("1,2")).expect_code(255);
-    assert_eq!(start(&sandbox, &["--yes"], &tool("1,2,3")).expect_code(0).stdout, "+++");
+    let completed = accepting(&start(&sandbox, &[], &tool("1,2")).expect_code(255), "pass-over");
+    assert_eq!(start(&sandbox, &["--yes", &completed], &tool("1,2,3")).expect_code(0).stdout, "+++");
     assert_eq!(
         sandbox.nodes()[0].value("select group_concat(a order by id) from bound.t").await?.as_deref(),
         Some("1,2,3")
@@ -308,8 +353,7 @@ async fn at_each_statement(stop: &'static str) -> Result<(), Error> {
         let mut tool = Command::new("/bin/sh");
         tool.args(["-c", TOOL, "tool"]).arg(sandbox.app_cnf()).arg(name).arg(folder.path());
         let ran = start(&sandbox, &["--yes"], &tool);
-        if ran.stderr.contains(AFTER_A_KILL) {
-            assert!(stop.contains("kill"), "at {stop_at:?}: {}", ran.stderr);
+        if ran.stderr.contains(LISTED) || ran.stderr.contains("has sent these changes") {
             return start(&sandbox, &["--yes", &accepting(&ran, "pass-over")], &tool);
         }
         // Each step begins with the same UPDATE, so after a stop between two steps it is asked about.
@@ -394,7 +438,11 @@ async fn a_repair_neither_uses_nor_ends_the_memory() -> Result<(), Error> {
     assert_says(&tool.run(&["--yes"], &["up"], &steps).expect_code(1), &["dirty at 1"]);
     tool.run(&[], &["force", "0"], &steps).expect_code(0);
     assert_eq!(tool.value("select group_concat(step, dirty) from db.progress").await?, "00");
-    tool.run(&["--yes"], &["up"], &steps).expect_code(0);
+    let asked = tool.run(&["--yes"], &["up"], &steps).expect_code(1);
+    let answer = accepting(&asked, "pass-over");
+    assert!(asked.next_command().contains(&answer.replace('=', " ")), "{}", asked.stderr);
+    tool.run(&[], &["force", "0"], &steps).expect_code(0);
+    tool.run(&["--yes", &answer], &["up"], &steps).expect_code(0);
     assert_eq!(tool.value("select concat(n, ' ', step, dirty) from db.counter, db.progress").await?, "500 10");
 
     // The memory has ended with that command, so a later step may have the same text.
@@ -428,8 +476,7 @@ async fn with_repairs(stop: &'static str) -> Result<(), Error> {
         let tool = MarkingTool::on(&sandbox, name).await?;
         let up = |stop_at: Option<usize>| {
             let ran = tool.run(&["--yes"], &["up"], &steps(stop_at));
-            if ran.stderr.contains(AFTER_A_KILL) {
-                assert!(stop.contains("kill"), "at {stop_at:?}: {}", ran.stderr);
+            if ran.stderr.contains(LISTED) || ran.stderr.contains("has sent these changes") {
                 tool.run(&[], &["force", &((stop_at.unwrap_or(30) - 1) / 10).to_string()], &[]).expect_code(0);
                 return tool.run(&["--yes", &accepting(&ran, "pass-over")], &["up"], &steps(stop_at));
             }
@@ -482,8 +529,8 @@ async fn after_an_error_of_the_tool_and_a_cleanup() -> Result<(), Error> {
         )]
     };
     let repair = || tool.run(&[], &["force", "0"], &[]).expect_code(0);
-    for _ in 0..2 {
-        assert_says(&tool.run(&[], &["up"], &step(1)).expect_code(1), &["ERROR 1062"]);
+    for options in [&[][..], &["--accept=pass-over"]] {
+        assert_says(&tool.run(options, &["up"], &step(1)).expect_code(1), &["ERROR 1062"]);
         repair();
     }
     sandbox.nodes()[0].execute("ALTER TABLE cleaned_up.counter DROP m").await?;
@@ -502,7 +549,7 @@ async fn after_an_error_of_the_tool_and_a_cleanup() -> Result<(), Error> {
         assert_eq!(tool.value("select sum(n) from db.counter").await?, n);
     }
     let other = start(&sandbox, &[], &script(&sandbox, "cleaned_up", "update counter set n = n + 1")).expect_code(1);
-    assert_says(&other, &["A command with other arguments has run this same statement"]);
+    assert_says(&other, &["A command with other arguments has completed"]);
     Ok(())
 }
 

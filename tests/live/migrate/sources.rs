@@ -91,7 +91,7 @@ async fn a_fill_is_replayed_across_a_second_start() -> Result<(), Error> {
     // A row is gone, so the checksum no longer shows that the others have the fill.
     let asking = Deploy::start(&sandbox, "src_again", &YES);
     assert!(is_asked(&mut asking.session(&FILL[..2]).await, FILL[2]).await);
-    let answer = super::restart::accepting(&asking.exit(1), "pass-over");
+    let answer = crate::repetitions::accepting(&asking.exit(1), "pass-over");
 
     let deploy = Deploy::start(&sandbox, "src_again", &[YES[0], YES[1], &answer]);
     deploy.session(&[&FILL[..], &[DROP]].concat()).await;

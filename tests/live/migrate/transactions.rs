@@ -234,7 +234,7 @@ async fn a_rollback_leaves_no_row_changed() -> Result<(), Error> {
     assert_says(&asked, &["stay changed if the tool rolls back", "--accept large-write-set"]);
     assert_eq!(value(&sandbox, "SELECT COUNT(twice) FROM tx_undone.t").await?, "0");
 
-    let deploy = Deploy::start(&sandbox, "tx_undone", &[&super::restart::accepting(&asked, "no-rollback")]);
+    let deploy = Deploy::start(&sandbox, "tx_undone", &[&crate::repetitions::accepting(&asked, "no-rollback")]);
     deploy.session(&["SET AUTOCOMMIT = 0", "ALTER TABLE t ADD twice INT", FILL, "COMMIT"]).await;
     assert_says(&deploy.exit(0).expect_code(0), &[" chunks"]);
     assert_eq!(value(&sandbox, "SELECT SUM(twice = 2 * id) FROM tx_undone.t").await?, LARGE.to_string());
@@ -396,7 +396,7 @@ async fn a_second_attempt_changes_the_rows_once() -> Result<(), Error> {
     // The killed start has left no checksum of its rows.
     let asking = Deploy::chunking(&sandbox, "tx_again", &NO_ROLLBACK);
     assert_eq!(error_code(asking.session(&[]).await.query_drop(ADD_ONE).await), Some(NEEDS_ANSWER));
-    let answer = super::restart::accepting(&asking.exit(1), "pass-over");
+    let answer = crate::repetitions::accepting(&asking.exit(1), "pass-over");
     for end in ["ROLLBACK", "COMMIT"] {
         let deploy = Deploy::chunking(&sandbox, "tx_again", &[NO_ROLLBACK[0], NO_ROLLBACK[1], &answer]);
         let mut tool = deploy.session(&["SET AUTOCOMMIT = 0"]).await;

@@ -26,7 +26,7 @@ use crate::cli::{Global, child};
 use crate::cluster::Connector;
 use crate::cluster::facts::glance_all;
 use crate::config::{ConnectionArgs, Node, Settings, parse_duration};
-use crate::consent::Risk;
+use crate::consent::{Consent, Risk};
 use crate::endpoint::{Endpoint, Throwaway};
 use crate::engine::Signals;
 use crate::engine::migrate::{
@@ -150,12 +150,11 @@ impl Args {
     }
 }
 
-fn ask_on_terminal(inquiry: &Inquiry, config: Option<&Path>) -> bool {
-    // A tool's statement can only be let through or refused here, so the opposite answer takes a new start.
+fn ask_on_terminal(inquiry: &Inquiry, config: Option<&Path>) -> Option<Consent> {
+    // Only a statement that has run before can be skipped here. Any other opposite answer takes a new start.
     let mut questions = inquiry.questions.clone();
-    questions.iter_mut().for_each(|question| question.opposite = None);
-    let shown = format!("The tool waits with this statement: {inquiry}");
-    Terminal::open().is_some_and(|mut terminal| terminal.ask(&shown, &questions, config).is_some())
+    questions.iter_mut().for_each(|question| question.opposite = question.opposite.filter(|it| *it == Risk::PassOver));
+    Terminal::open()?.ask(&format!("The tool waits with this statement: {inquiry}"), &questions, config)
 }
 
 async fn migrate(args: Args, global: &Global) -> Result<i32, Failure> {

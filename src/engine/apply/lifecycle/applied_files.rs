@@ -7,16 +7,17 @@ use crate::cluster::Connector;
 use crate::cluster::journal::{Journal, NewRun, RunRow};
 use crate::config::Settings;
 use crate::consent::{Consent, Question, Risk, Subject};
+use crate::engine::apply::context::Context;
 use crate::engine::planner::Request;
 use crate::engine::runtime::journal_writer::JournalWriter;
-use crate::engine::runtime::past_runs::restored_since;
+use crate::engine::runtime::restores::{drops_history, restored_databases, restored_since};
 use crate::failure::{ExitCode, Failure};
 use crate::plan::Plan;
 use crate::plan::files::HISTORY_TABLE;
 use crate::plan::files::ledger::same_name;
 use crate::plan::files::planned::{FileState, PlannedFile, PlannedFiles};
 use crate::plan::files::progress::{Reached, records};
-use crate::run::{Outcome, RunKind, RunState, State};
+use crate::run::{Goal, Outcome, RunKind, RunState, State};
 
 /// The rows of the lease, the run and its last step. They share a write set with the file records, so they count for its size.
 const BOOKKEEPING_ROWS: usize = 4;
@@ -73,8 +74,49 @@ pub(crate) async fn refusal_to_resume(
     })
 }
 
+/// Keeps an abort from recording files in a database that was restored meanwhile. Its own table then says what is in doubt.
+pub(crate) async fn spare_restored_databases(
+    writer: &mut JournalWriter,
+    run: &RunRow,
+    connector: &Connector,
+    settings: &Settings,
+) {
+    let mut journal = Journal::new(connector.clone(), &settings.journal.database);
+    // A drained node must come back whatever becomes of this.
+    match restored_databases(&mut journal, run).await {
+        Ok(restored) => writer.record_nothing_in(|database| restored.contains(database)),
+        Err(_) => writer.record_nothing_in(|_| true),
+    }
+    journal.close().await;
+}
+
+/// Gives the writer the records of the run's files, and sees to the tables of applied files that get them.
+pub(super) async fn prepare_records(cx: &mut Context<'_>, state: &State, outcome: Outcome) {
+    let (plan, writer) = (cx.plan, &mut cx.run.writer);
+    let files = files_to_record(plan, state, outcome);
+    let is_unused = files.is_empty() && outcome.is_final() && outcome != Outcome::Done && plan.files.needs_history();
+    let may_be_dropped = !outcome.is_final() && state.goal != Goal::Back && drops_history(plan);
+    writer.record_at_the_end(files);
+    if !(is_unused || may_be_dropped) {
+        return;
+    }
+    let (mut journal, id) =
+        (Journal::new(cx.nodes.connector.clone(), cx.nodes.speller.home()), writer.run().to_owned());
+    let held = (writer.token(), id.as_str());
+    let tended = if is_unused {
+        let dropped = journal.drop_unused_histories(held, &plan.files.databases()).await;
+        dropped.map(|dropped| writer.record_nothing_in(|database| dropped.contains(database)))
+    } else {
+        journal.remake_histories(held, &plan.files).await
+    };
+    if let Err(error) = tended {
+        tracing::info!("The table `{HISTORY_TABLE}` stays as it is. {error:?}");
+    }
+    journal.close().await;
+}
+
 /// The file records to write for a run with this outcome. A run that stays open records nothing yet.
-pub(super) fn files_to_record(plan: &Plan, state: &State, outcome: Outcome) -> Vec<PlannedFile> {
+fn files_to_record(plan: &Plan, state: &State, outcome: Outcome) -> Vec<PlannedFile> {
     match outcome {
         Outcome::Resumable | Outcome::Unknown => Vec::new(),
         Outcome::Done => records(plan, Reached::End),

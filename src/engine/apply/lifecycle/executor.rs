@@ -26,6 +26,8 @@ use crate::engine::runtime::signals::Stop;
 use crate::plan::{Batch, Method};
 use crate::run::{Action, Answer, Before, Direction, Extent, FollowUp, Goal, Preparation, State};
 
+use crate::engine::apply::step::shifted_columns::ColumnWatch;
+
 /// The context of a run, and the drivers that keep something from one action to the next.
 pub(crate) struct Executor<'a> {
     pub(crate) cx: Context<'a>,
@@ -111,8 +113,16 @@ impl<'a> Executor<'a> {
         Ok(())
     }
 
-    /// While a copy is filled or waits, somebody else's DDL on its table ends the action.
+    /// While a copy is filled or waits, somebody else's DDL on its table ends the action. So does a new column while a roll waits.
     async fn dispatch_beside_watch(&mut self, state: &State, action: &Action, stop: &Stop) -> Answer {
+        if matches!(action, Action::Checkpoint(_)) && state.goal == Goal::Forward && state.has_mixed_schemas() {
+            let columns = ColumnWatch::of(&self.cx, None);
+            return tokio::select! {
+                biased;
+                answer = self.dispatch(state, action, stop) => answer,
+                fault = Box::pin(columns.until_shifted()) => Answer::Failed(fault),
+            };
+        }
         let is_watched = matches!(action, Action::Copy | Action::Checkpoint(_))
             && state.goal == Goal::Forward
             && state.method.copy().is_there()

@@ -209,7 +209,7 @@ async fn conclude(executor: Executor<'_>, machine: &Machine, facts: Facts, mut e
         summary[PROGRAM_DIGESTS_KEY] = programs;
     }
     let body = drive::journal_entry(machine.state(), &turns.out, &cx);
-    cx.run.writer.record_at_the_end(applied_files::files_to_record(plan, machine.state(), ending.outcome));
+    Box::pin(applied_files::prepare_records(&mut cx, machine.state(), ending.outcome)).await;
     if let Err(error) = cx.run.writer.finish_with(Some(body), ending.outcome.into(), &summary).await {
         // The lease times out by itself; the run stays open, and `resume` finds that nothing is left to do.
         ending.left.push(format!("The end of the run is not in the journal. {error}"));

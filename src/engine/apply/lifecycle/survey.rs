@@ -23,6 +23,8 @@ use crate::plan::Method;
 use crate::plan::facts::TableName;
 use crate::run::{Answer, Extent, Goal, Rotation, Seen, State};
 
+use crate::engine::apply::step::shifted_columns::ColumnWatch;
+
 #[derive(Default)]
 pub(crate) struct Surveyor {
     pub(crate) rows: RowChecks,
@@ -95,6 +97,12 @@ impl Surveyor {
             // Skip the drift check once a copy has begun, because the copy has a watch of its own on the table.
             if begins && !state.method.copy().is_there() {
                 check_definitions(&mut cx.nodes, cx.pass, &cx.run.reporter, &mut self.changed, &mut looks).await;
+            }
+            if state.goal == Goal::Forward
+                && !untouched
+                && let Some(fault) = ColumnWatch::of(cx, state.in_flight.as_ref().map(|sent| sent.node)).look().await
+            {
+                looks.iter_mut().flatten().for_each(|look| look.obstacle = Some(fault.text.clone()));
             }
             let setting = conversion_window::needed_conversions(cx.pass);
             let mut seen: Vec<Seen> =

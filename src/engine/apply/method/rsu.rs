@@ -34,6 +34,8 @@ use crate::run::{Answer, Begun, Direction};
 use crate::server_error;
 use crate::sql::{SessionSetup, without_secrets};
 
+use crate::engine::apply::step::shifted_columns::ColumnWatch;
+
 /// How long the DDL waits for a lock in RSU, in seconds. While it waits, the provider is paused.
 const LOCK_WAIT_SECONDS: u64 = 5;
 /// How long the DDL may take to reach the gate's metadata lock, or to show that it runs.
@@ -304,6 +306,7 @@ impl Rsu {
         }
         let thread = ddl.thread;
         let mut next = Instant::now() + PROGRESS_INTERVAL;
+        let (columns, mut shifted) = (ColumnWatch::of(cx, Some(node)), None);
         let outcome = loop {
             if let Ok(ended) = timeout_at(next, &mut ddl.work).await {
                 break outcome_of_task(ended).await;
@@ -311,6 +314,13 @@ impl Rsu {
             next = Instant::now() + PROGRESS_INTERVAL;
             turns.keep_drained(&cx.nodes, &mut cx.run, node).await;
             self.report_progress(cx, node, thread, statement, started).await;
+            if ddl.direction == Direction::Forward && shifted.is_none() {
+                shifted = Box::pin(columns.look()).await;
+            }
+            if shifted.is_some() {
+                // A statement that ends all the same is followed by a survey, which stops the run.
+                let _ = cx.nodes.connector.kill_query(&ddl.node, thread).await;
+            }
         };
         let seconds = started.elapsed().as_secs_f64();
         cx.timings.seconds.ddl += seconds;
@@ -323,6 +333,7 @@ impl Rsu {
             Ok(_) => Answer::Done,
             Err(error) if error.outcome_unknown() => Answer::Unsure(error.to_string()),
             Err(_) if stop.is_asked() => Answer::Cancelled,
+            Err(_) if let Some(fault) = shifted => Answer::Failed(fault),
             Err(error) if error.code() == Some(server_error::LOCK_WAIT_TIMEOUT) => {
                 let who = list_or_kill_holders(&mut cx.nodes, cx.plan, node).await;
                 let text = format!("On node {name}, something holds the table: {error}{who}");

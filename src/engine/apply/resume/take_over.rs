@@ -11,7 +11,7 @@ use crate::balancer::{Fleet, FleetSaved, Role};
 use crate::cluster::Connector;
 use crate::cluster::journal::{Journal, RunRow};
 use crate::config::Settings;
-use crate::consent::Consent;
+use crate::consent::{Consent, Risk, Subject};
 use crate::engine::apply::context::{Context, failed};
 use crate::engine::apply::lifecycle::balancers::check_if_draining;
 use crate::engine::apply::lifecycle::executor::Executor;
@@ -96,6 +96,9 @@ pub(crate) async fn take_over(
             Box::pin(applied_files::refusal_to_resume(&found.run, &answers, connector, settings)).await
     {
         return Err(writer.leave_open(&found.run, failure).await);
+    }
+    if way == Way::Back && !answers.allows(Risk::PassOver, &Subject::named(&[&found.run.id])) {
+        Box::pin(applied_files::spare_restored_databases(&mut writer, &found.run, connector, settings)).await;
     }
     let pacer = match Pacer::for_resumed_run(&found.run.plan, ignore_window || way == Way::Back) {
         Ok(pacer) => pacer,
@@ -241,7 +244,10 @@ pub(crate) async fn close_corrected(
 ) -> Result<(), Failure> {
     let Some(run) = files.mends.as_deref() else { return Ok(()) };
     connector.close_kept_sessions().await;
-    match take_over(Way::Back, Takeover::of(run), connector, settings, &mut NoSink, &mut Signals::listen()?).await? {
+    // The plan of the corrected file has seen to it that nothing was restored, or has asked.
+    let mut terms = Takeover::of(run);
+    terms.answers.add_for_all(Risk::PassOver);
+    match take_over(Way::Back, terms, connector, settings, &mut NoSink, &mut Signals::listen()?).await? {
         Some(Ending { outcome: Outcome::RolledBack, .. }) => Ok(()),
         ending => {
             let why = ending.map_or_else(|| "Somebody else has ended it.".to_owned(), |ending| ending.text);
@@ -383,6 +389,7 @@ pub async fn forget(gone: &LostMembers, connector: &Connector, settings: &Settin
     }
     // It is unknown what was done by hand in the last pass, so it counts as partly applied.
     let reached = if state.batch.is_some() { state.reached() } else { Reached::Within(state.pass) };
+    applied_files::spare_restored_databases(&mut writer, &found.run, connector, settings).await;
     writer.record_at_the_end(records(&plan, reached));
     writer.forget().await?;
     Ok(Some(found.run.id))

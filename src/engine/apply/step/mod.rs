@@ -13,6 +13,7 @@ pub(crate) mod orphans;
 pub(crate) mod preflight;
 pub(crate) mod rejoin;
 pub(crate) mod row_digest;
+pub(crate) mod shifted_columns;
 pub(crate) mod stall_limit;
 pub(crate) mod standby_fence;
 pub(crate) mod temporary_triggers;

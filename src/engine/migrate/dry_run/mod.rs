@@ -30,7 +30,7 @@ use super::tool_session::{ToolSession, broken_session_failure};
 use crate::cluster::{Connector, Session};
 use crate::config::{Node, Settings};
 use crate::ddl::ast::Kind;
-use crate::endpoint::run_once::{Answer, Verdict};
+use crate::endpoint::run_once::Verdict;
 use crate::endpoint::{
     Announced, Announcement, Change, Committed, Endpoint, Refused, Repetition, Reply, Request, Throwaway, Trial,
     Weighing,
@@ -38,6 +38,7 @@ use crate::endpoint::{
 use crate::failure::Failure;
 use crate::plan::facts::TableName;
 use crate::plan::{Method, Plan};
+use crate::repetition::Answer;
 
 /// A dry run under way.
 pub struct DryRun<'a> {
@@ -106,11 +107,12 @@ impl<'a> DryRun<'a> {
             Request::Tried(trial) => self.follow(trial, endpoint.node()).await,
             Request::Overwrites(overwrite, client) => {
                 // Without an answer it runs, so that the forecast has it.
-                let answer = self.given_answer(doubt::overwrite_question(&overwrite)).unwrap_or(Answer::RunAgain);
+                let given = doubt::answer_to_overwrite(&overwrite, &self.foresight.terms.consent);
+                let answer = self.answer_or(given, Answer::RunAgain);
                 let _ = client.send(Ok(answer));
             }
             Request::Repeats(repetition, client) => {
-                let _ = client.send(Ok(self.decide_skip_or_rerun(&repetition, endpoint).await));
+                let _ = client.send(Ok(self.decide_skip_or_rerun(&repetition, endpoint)));
             }
             Request::Weigh(Weighing::Size(table, client)) => {
                 let _ = client.send(size_of(&self.foresight.throwaway, &self.server.node(), &table).await);
@@ -184,20 +186,22 @@ impl<'a> DryRun<'a> {
     }
 
     /// Decides by the user's answers whether a repeated statement is rerun. Without an answer it is skipped, and the question is reported.
-    async fn decide_skip_or_rerun(&mut self, repetition: &Repetition, endpoint: &Endpoint) -> Answer {
-        if Box::pin(doubt::is_confirmed_by_rows(self.foresight.connector, endpoint, repetition)).await {
-            return Answer::PassOver;
-        }
-        let answer = self.given_answer(doubt::question(repetition, endpoint)).unwrap_or(Answer::PassOver);
+    fn decide_skip_or_rerun(&mut self, repetition: &Repetition, endpoint: &Endpoint) -> Answer {
+        let given = doubt::answer_or_question(repetition, &self.foresight.terms.consent, endpoint);
+        let answer = self.answer_or(given, Answer::PassOver);
         endpoint.run_once().apply_answer(&repetition.database, repetition.place, repetition.doubt, answer);
         answer
     }
 
     /// The answer that the user has given. Without one, the question is reported.
-    fn given_answer(&mut self, question: Inquiry) -> Option<Answer> {
-        let given = self.foresight.terms.answer_to(&question);
-        self.timeline.forecast.doubts.extend(given.is_none().then_some(question));
-        given
+    fn answer_or(&mut self, given: Result<Answer, Inquiry>, assumed: Answer) -> Answer {
+        given.unwrap_or_else(|question| {
+            let doubts = &mut self.timeline.forecast.doubts;
+            if doubts.iter().all(|known| known.id != question.id) {
+                doubts.push(question);
+            }
+            assumed
+        })
     }
 
     /// Plans a schema change on the tables as they are before it, and then runs it on the samples.
@@ -230,7 +234,7 @@ impl<'a> DryRun<'a> {
         self.foresight.follow(change, &session, &plan, reply.counts().map_or(0, |(rows, _)| rows));
         let in_doubt = resent.doubtful_repetition();
         if let Some(repetition) = in_doubt
-            && self.decide_skip_or_rerun(&repetition, endpoint).await == Answer::PassOver
+            && self.decide_skip_or_rerun(&repetition, endpoint) == Answer::PassOver
         {
             return pass_over();
         }

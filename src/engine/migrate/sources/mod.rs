@@ -28,9 +28,8 @@ use probe::Probe;
 
 use crate::cluster::{ClusterError, Connector};
 use crate::consent::Risk;
-use crate::ddl::ast::{Body, ColumnDef, Kind, ObjectName};
+use crate::ddl::ast::{Body, Kind, ObjectName};
 use crate::dml::with_sysdate_as_now;
-use crate::endpoint::run_once::Target;
 use crate::endpoint::{Committed, Reply, Write};
 use crate::engine::apply::context::fingerprints::{Fill, Fingerprints};
 use crate::engine::apply::watch::checksums;
@@ -416,16 +415,6 @@ impl<'a> Sources<'a> {
                 }
             }
         }
-    }
-
-    /// Whether an UPDATE sets only columns that its table did not have when the tool first named it.
-    pub(super) fn is_of_new_columns(&self, target: &Target, dialect: Dialect) -> bool {
-        let [table] = target.tables() else { return false };
-        let first = self.ledger.definitions.iter().find(|it| lower(&it.table) == *table);
-        let tree = first.and_then(|first| Some(crate::ddl::parse(first.sql.as_ref()?, Dialect::new(dialect.version))));
-        let Some(Body::CreateTable(create)) = tree.map(|tree| tree.body) else { return false };
-        let is_set = |column: &ColumnDef| target.columns().contains(&column.name.value.to_lowercase());
-        !target.columns().is_empty() && !create.columns.iter().any(is_set)
     }
 
     async fn check_targets_and_keys(&mut self, care: &mut Care) -> Result<(), ClusterError> {

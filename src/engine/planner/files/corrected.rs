@@ -2,22 +2,26 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::earlier_work::{EarlierWork, list_of};
 use crate::cluster::journal::{Journal, Ledgers, RunRow};
 use crate::cluster::{ClusterError, Connector};
 use crate::config::Settings;
 use crate::consent::{Question, Risk, Subject, advice};
 use crate::engine::planner::cluster_state::unobservable_failure;
 use crate::engine::planner::{Once, Request};
-use crate::engine::runtime::past_runs::{Unfinished, restored_since, unfinished};
+use crate::engine::runtime::past_runs::{Unfinished, unfinished};
+use crate::engine::runtime::restores::restored_since;
 use crate::failure::Failure;
+use crate::groups::grouped;
 use crate::migration::{Direction, FileId, Text};
 use crate::plan::check::Finding;
-use crate::plan::files::corrected::{Mismatch, rest_after_applied};
+use crate::plan::files::corrected::{Mismatch, Repeated, rest_after_applied};
 use crate::plan::files::ledger::{Record, same_name};
 use crate::plan::files::pending::APPLIED_BEFORE;
 use crate::plan::files::planned::{FileState, PlannedFile};
 use crate::plan::{WRITTEN_KEYS_TABLE, Watch, WatchRecord};
 use crate::reason_code::ReasonCode;
+use crate::repetition;
 use crate::run::RunKind;
 use crate::sql::Dialect;
 
@@ -63,7 +67,7 @@ pub(super) async fn add_progress(
             if let Some(stopped) =
                 stopped.as_ref().filter(|_| request.is_for(database) && request.texts.iter().any(is_given))
             {
-                if is_undone(journal, request, &run).await? {
+                if is_undone(journal, request, &run, stopped).await? {
                     undone.push(run.id);
                     continue;
                 }
@@ -78,7 +82,7 @@ pub(super) async fn add_progress(
     let Some((run, stopped)) = corrected_run(journal, request).await.map_err(unobservable_failure)? else {
         return Ok(None);
     };
-    is_undone(journal, request, &run).await?;
+    is_undone(journal, request, &run, &stopped).await?;
     let run = run.id;
     refuse_lost_writes(journal, request, &run, &stopped).await?;
     for PlannedFile { database, name, checksum, in_folder, state, applied, .. } in stopped.records {
@@ -96,13 +100,21 @@ pub(super) async fn add_progress(
     Ok(Some(run))
 }
 
-/// Whether a restore has undone what a run has applied of a file.
+/// Whether a restore has undone the files that a run has completed, or its notes in their database. The statements of an
+/// unfinished file have a question of their own.
 ///
 /// # Errors
 /// That seems so, and the run is still open or the user has not answered (exit 3).
-async fn is_undone(journal: &mut Journal, request: &Request, run: &RunRow) -> Result<bool, Failure> {
+async fn is_undone(
+    journal: &mut Journal,
+    request: &Request,
+    run: &RunRow,
+    stopped: &Unfinished,
+) -> Result<bool, Failure> {
+    let has_whole_file = stopped.records.iter().any(|file| file.state == FileState::Applied);
+    let has_notes = run.is_open() && stopped.plan.files.needs_history();
     let (consent, subject) = (&request.consent, Subject::named(&[&run.id]));
-    if consent.allows(Risk::PassOver, &subject) {
+    if !(has_whole_file || has_notes) || consent.allows(Risk::PassOver, &subject) {
         return Ok(false);
     }
     let Some(restored) = restored_since(journal, run).await.map_err(unobservable_failure)? else { return Ok(false) };
@@ -181,14 +193,15 @@ pub(super) type Passed = BTreeMap<(String, String), BTreeSet<usize>>;
 /// Makes partly applied `files` resume where they failed. Returns the statements to skip, and a warning for each such file.
 ///
 /// # Errors
-/// An applied statement was edited, or the rest needs a value from the earlier session (exit 3).
-pub(super) fn resume_partial_files(
+/// An applied statement was edited or has no answer, or the rest needs a value from the earlier session (exit 3).
+pub(super) async fn resume_partial_files(
+    journal: &mut Journal,
     files: &mut [PlannedFile],
     request: &Request,
     ledgers: &Ledgers,
     dialect: Dialect,
 ) -> Result<(Passed, Vec<Finding>), Failure> {
-    let (mut passed, mut findings) = (Passed::new(), Vec::new());
+    let (mut passed, mut findings, mut open) = (Passed::new(), Vec::new(), Vec::new());
 
     for file in files.iter_mut().filter(|file| file.state == FileState::Applied) {
         let Some(path) = file.file.clone() else { continue };
@@ -199,11 +212,20 @@ pub(super) fn resume_partial_files(
         let Some((database, (run, applied))) = partial else { continue };
         let Some(text) = request.texts.iter().find(|text| text.name == path) else { continue };
         let from_beginning = Question::new(Risk::PartlyApplied, &Subject::named(&[run]), "");
-        if request.consent.answers(&from_beginning) {
+        if request.consent.answers(&from_beginning) || text.may_run_each_time(dialect) {
             continue;
         }
         let earlier = format!("Run {run} has applied a part of `{path}` to `{database}`.");
-        match rest_after_applied(text, applied, dialect) {
+        let mut rest = rest_after_applied(text, applied, &Repeated::default(), dialect);
+        if let Ok(found) = &rest {
+            let runs = ledgers.by_database[database].partial_runs(&file.name);
+            let work = EarlierWork::read(journal, &runs, (database, &file.name)).await.map_err(unobservable_failure)?;
+            match work.decide(text, (run, database), &found.applied, &request.consent, dialect) {
+                Ok(again) => rest = rest_after_applied(text, applied, &again, dialect),
+                Err(listed) => open.push(((run, work.restored), listed)),
+            }
+        }
+        match rest {
             Ok(rest) => {
                 let next = rest.begins.map_or_else(
                     || "No statement is left.".to_owned(),
@@ -211,14 +233,16 @@ pub(super) fn resume_partial_files(
                         format!("It goes on at statement {number} (line {line}). The plan numbers only what is left.")
                     },
                 );
+                let again = if rest.repeated > 0 { " What you have chosen runs again first." } else { "" };
                 findings.push(Finding::note(
                     APPLIED_BEFORE,
                     ReasonCode::AppliedBefore,
-                    format!("{earlier} {next}"),
+                    format!("{earlier} {next}{again}"),
                     advice::ways_on(&from_beginning.safer("To run the whole file, undo the applied part first.")),
                 ));
                 passed.insert((path, file.database.clone()), rest.passed);
-                (file.database, file.applied) = (database.clone(), Some(applied.to_vec()));
+                (file.database, file.applied, file.repeated) =
+                    (database.clone(), Some(applied.to_vec()), rest.repeated);
             }
             // An unrelated file has reused a name such as `fix.sql`, so nothing in it is skipped.
             Err(Mismatch { why, is_unrelated: true }) if request.once == Once::No => {
@@ -233,5 +257,10 @@ pub(super) fn resume_partial_files(
             }
         }
     }
-    Ok((passed, findings))
+    let question = |((run, restored), lists): ((&str, Option<String>), Vec<Vec<_>>)| {
+        let restored = restored.map(|why| why + " ").unwrap_or_default();
+        let why = format!("{restored}Run {run} has completed these statements, and no definition shows their result:");
+        Failure::unanswered(repetition::question(&list_of(run).id(), &why, &lists.concat()))
+    };
+    Failure::asking_all(grouped(open).into_iter().map(question).collect()).map_or(Ok((passed, findings)), Err)
 }

@@ -1,8 +1,10 @@
 //! The files and databases of a request: which file is still to run in which database.
 
 pub(super) mod corrected;
+mod earlier_work;
 mod folder;
 pub(super) mod listing;
+mod table_lists;
 pub(super) mod tenant_patterns;
 mod unplaced;
 
@@ -61,7 +63,11 @@ impl Selector<'_> {
             Once::Named | Once::No => self.of_named(&databases, &candidates, &ledgers, corrected_run.as_deref())?,
         };
         let homes: Vec<String> = all.iter().map(|file| file.database.clone()).collect();
-        let (passed, continued) = corrected::resume_partial_files(&mut all, self.request, &ledgers, self.dialect)?;
+        let mut journal = Journal::new(self.connector.clone(), &self.settings.journal.database);
+        let resumed =
+            corrected::resume_partial_files(&mut journal, &mut all, self.request, &ledgers, self.dialect).await;
+        journal.close().await;
+        let (passed, continued) = resumed?;
         findings.extend(continued);
         // Tenants in which a file has failed at different statements get a text each.
         let mut runs: BTreeMap<&str, BTreeMap<BTreeSet<usize>, Vec<String>>> = BTreeMap::new();
@@ -88,8 +94,11 @@ impl Selector<'_> {
             // A file with only comments is recorded as applied, but not planned.
             to_run.retain(|text| self.has_statement_of_kind(text, |_| true));
         }
-        let texts = if has_own_sessions { order_with_session_resets(to_run, *way, self.dialect) } else { to_run };
         let keeps_history = *once == Once::Named || !is_folder && has_changesets;
+        for text in to_run.iter().filter(|_| is_folder || keeps_history) {
+            table_lists::refuse_list_of_tables(text, &databases, *way, self.dialect)?;
+        }
+        let texts = if has_own_sessions { order_with_session_resets(to_run, *way, self.dialect) } else { to_run };
         let unmoved = ledgers.by_database.iter().filter(|(name, ledger)| {
             (is_folder || keeps_history) && ledger.origin == Origin::Journal && databases.contains(name)
         });

@@ -24,14 +24,11 @@ use crate::ddl::model::Settings;
 use crate::dml::{Name, Routine, SessionUse, called, with_quoted_target};
 use crate::failure::sentence;
 use crate::migration::{Direction, Run, Runs, Text};
-use crate::plan::{MAX_ROWS_PER_TRANSACTION, StatementRole, role, routine, side_effect};
+use crate::plan::{MAX_ROWS_PER_TRANSACTION, RESULT_DIFFERS_MESSAGE, StatementRole, role, routine, side_effect};
 use crate::sql::{self, Block, Dialect, ProgramStatement, ProgramStep, Token, program, quote_text, text_of, tokens};
 
 /// The variable into which a condition or a text is evaluated.
 const RESULT_VARIABLE: &str = "@galera_schema_answer";
-/// The error of a run in which a condition comes out differently than planned. SIGNAL allows 128 characters on old servers.
-const RESULT_DIFFERS_MESSAGE: &str =
-    "A condition has another answer now than in the plan. Run `schema abort`, and apply the rest anew";
 
 const NOT_PREPARED: &str = "Its text was not prepared in this migration.";
 
