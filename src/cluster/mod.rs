@@ -18,6 +18,7 @@ pub mod lease;
 mod login;
 mod members;
 mod missing_grant;
+pub(crate) mod own_state;
 mod programs;
 pub(crate) mod replication_links;
 mod rows;

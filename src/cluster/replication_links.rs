@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{ClusterError, Session};
+use super::{ClusterError, Row, Session};
 
 pub(super) const STATUS: &str = "SHOW ALL SLAVES STATUS";
 
@@ -24,6 +24,19 @@ pub(crate) struct Link {
 }
 
 impl Link {
+    pub(super) fn of(row: &Row<'_>, node: &str, starts: u64) -> Result<Self, ClusterError> {
+        let text = |column: &str| row.get::<String>(column);
+        Ok(Self {
+            node: node.to_owned(),
+            connection: text("Connection_name")?,
+            source: format!("{}:{}", text("Master_Host")?, row.get::<u64>("Master_Port")?),
+            reads: text("Slave_IO_Running")? != "No",
+            applies: text("Slave_SQL_Running")? != "No",
+            applied: format!("{}:{}", text("Relay_Master_Log_File")?, row.get::<u64>("Exec_Master_Log_Pos")?),
+            starts,
+        })
+    }
+
     /// Whether it has been set up, started or pointed to another source since the links were as in `then`.
     pub(super) fn has_begun_since(&self, then: &[Self]) -> bool {
         let Some(then) = then.iter().find(|it| it.node == self.node && it.connection == self.connection) else {
@@ -36,20 +49,8 @@ impl Link {
 
 /// The links of one node.
 pub(crate) async fn links(session: &mut Session) -> Result<Vec<Link>, ClusterError> {
-    let (node, starts, mut links) = (session.node().to_owned(), starts(session).await?, Vec::new());
-    for row in session.query(STATUS).await?.iter() {
-        let text = |column: &str| row.get::<String>(column);
-        links.push(Link {
-            node: node.clone(),
-            connection: text("Connection_name")?,
-            source: format!("{}:{}", text("Master_Host")?, row.get::<u64>("Master_Port")?),
-            reads: text("Slave_IO_Running")? != "No",
-            applies: text("Slave_SQL_Running")? != "No",
-            applied: format!("{}:{}", text("Relay_Master_Log_File")?, row.get::<u64>("Exec_Master_Log_Pos")?),
-            starts,
-        });
-    }
-    Ok(links)
+    let (node, starts) = (session.node().to_owned(), starts(session).await?);
+    session.query(STATUS).await?.iter().map(|row| Link::of(&row, &node, starts)).collect()
 }
 
 /// How often replication has been started on a node.

@@ -119,6 +119,14 @@ pub struct Upgrade {
     pub log: String,
     /// Run on this machine: prints when the last backup was made (seconds since 1970, or a date and time); may be empty.
     pub backup: String,
+    /// Run on this machine: takes a backup when the last one is too old; may be empty.
+    pub take_backup: String,
+    /// Run on this machine before a node's drain; may be empty.
+    pub before_drain: String,
+    /// Run on this machine once a node is back in rotation, or the run has stopped; may be empty.
+    pub after_return: String,
+    /// How long a node may load its buffer pool before it gets clients anyway.
+    pub warm_timeout: Duration,
     /// A file of this machine that is written with each backup.
     pub backup_file: Option<PathBuf>,
     /// The oldest that the last backup may be.
@@ -154,6 +162,10 @@ impl Default for Upgrade {
             offered: String::new(),
             log: String::new(),
             backup: String::new(),
+            take_backup: String::new(),
+            before_drain: String::new(),
+            after_return: String::new(),
+            warm_timeout: Duration::from_secs(300),
             backup_file: None,
             backup_max_age: Duration::from_secs(24 * 3600),
             expected_away: Duration::from_secs(120),

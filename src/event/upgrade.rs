@@ -20,6 +20,11 @@ pub enum UpgradeEvent {
     StepStarted {
         step: Step,
     },
+    /// A step is still under way.
+    StepContinues {
+        step: Step,
+        seconds: f64,
+    },
     StepFailed {
         step: Step,
     },

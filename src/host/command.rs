@@ -62,7 +62,14 @@ impl Finished {
 
     /// Why it did not succeed, with the last thing that it said.
     pub(crate) fn why(&self) -> String {
+        let is_login_refused = || {
+            let signs = ["Permission denied (", "Host key verification failed"];
+            self.output.iter().any(|output| output.error && signs.iter().any(|sign| output.line.contains(sign)))
+        };
         let how = match &self.outcome {
+            Outcome::NotReached(_) if is_login_refused() => {
+                "ssh needs a key in an agent and a known host key: it could not log in".to_owned()
+            }
             Outcome::Succeeded => "it succeeded".to_owned(),
             Outcome::Failed(status) => format!("it ended with status {status}"),
             Outcome::TimedOut(limit) => {
@@ -162,8 +169,7 @@ impl Shell {
             Some(Ok(status)) => match status.code() {
                 Some(0) => Outcome::Succeeded,
                 Some(255) if is_ssh(program) => {
-                    Outcome::NotReached("ssh ended with status 255, which is its own or the command's. It needs a key in an agent, and a known host key"
-.to_owned())
+                    Outcome::NotReached("ssh ended with status 255, as when its connection is lost".to_owned())
                 }
                 Some(code) => Outcome::Failed(code),
                 None => Outcome::NotReached(format!("{program} was ended by a signal")),

@@ -113,14 +113,16 @@ quirks! {
         "MySQL's `0900` collations exist.";
     ReservesOffset: Since(&[v(10, 6, 0)]), "manual", Read,
         "OFFSET is a reserved word.";
-    ReservesRowNumber: Since(&[v(10, 7, 0)]), "manual", Read,
+    ReservesRowNumber: Between(&[v(10, 7, 0)], &[v(10, 11, 20), v(11, 4, 14), v(11, 8, 10), v(12, 3, 4)]), "MDEV-41566", Read,
         "ROW_NUMBER is a reserved word.";
     ReservesVector: Since(&[v(11, 7, 0)]), "experiment", Seen("11.8.6, not 10.11.19"),
         "VECTOR is a reserved word.";
     ReservesGtidWords: Since(&[v(11, 8, 0)]), "experiment", Seen("11.8.6, not 10.11.19"),
         "SQL_AFTER_GTIDS and SQL_BEFORE_GTIDS are reserved words.";
-    ReservesToDate: Since(&[v(12, 3, 0)]), "manual", Read,
-        "TO_DATE and CONVERSION are reserved words.";
+    ReservesToDate: Between(&[v(12, 3, 0)], &[v(12, 3, 4)]), "MDEV-41657", Read,
+        "TO_DATE is a reserved word.";
+    ReservesConversion: Since(&[v(12, 3, 0)]), "manual", Read,
+        "CONVERSION is a reserved word.";
     IsJson: Since(&[v(12, 3, 0)]), "MDEV-37072", Read,
         "The predicate IS JSON exists.";
     NamedKeyAlgorithms: Since(&[v(12, 3, 0)]), "manual", Read,

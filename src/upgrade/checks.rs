@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::check_names::{Check, Subject};
-use super::gcache::{TransferForecast, Window};
+use super::gcache::{TransferForecast, forecast};
 use super::provider::{WayBack, way_back};
 use super::series::{Jump, jump};
 use super::surroundings::Undrainable;
@@ -42,6 +42,9 @@ pub(super) fn all(subject: &Subject) -> Vec<Check> {
         backup(subject),
     ];
     checks.extend(moved_sessions(subject));
+    checks.extend(order(subject));
+    checks.extend(lost_commands(subject));
+    checks.extend(super::roles::checks(subject));
     checks.extend(super::settings::checks::all(subject));
     checks.extend(packages::package_lists_are_current(subject));
     checks.extend(packages::provider_is_available(subject));
@@ -248,7 +251,9 @@ fn removed_options(subject: &Subject) -> Check {
     let mut gone = Vec::new();
     let mut unseen = Vec::new();
     for (name, node) in subject.pending() {
-        let Some(configured) = subject.around.configured.get(name) else {
+        // The next start reads the files, whatever the server runs with today.
+        let in_files = subject.around.next_starts.get(name).filter(|next| next.unknown.is_none());
+        let Some(configured) = in_files.map(|next| &next.strict_options).or(subject.around.configured.get(name)) else {
             unseen.push(name);
             continue;
         };
@@ -263,11 +268,7 @@ fn removed_options(subject: &Subject) -> Check {
     if !gone.is_empty() {
         return Check::fail(
             code,
-            format!(
-                "The running configuration holds options that keep {} from starting: {}.",
-                subject.target,
-                gone.join("; ")
-            ),
+            format!("The configuration holds options that keep {} from starting: {}.", subject.target, gone.join("; ")),
         )
         .acceptable();
     }
@@ -294,24 +295,6 @@ fn clean_shutdown(subject: &Subject) -> Check {
                 bad.join(", ")
             ),
         )
-    }
-}
-
-/// How a node will come back after `away_seconds`, and for how many seconds the others keep what it misses; `None`
-/// when that is not known, or when nothing is written.
-pub(crate) fn forecast(nodes: &[NodeObservation], name: &str, away_seconds: f64) -> (TransferForecast, Option<f64>) {
-    let others = || seen_nodes(nodes).filter(|(node, _)| *node != name).map(|(_, facts)| facts);
-    let cache = others().map(|node| node.gcache_bytes).collect::<Option<Vec<_>>>();
-    let cache = cache.and_then(|sizes| sizes.into_iter().min());
-    // Both what a node writes and what it receives passes through its cache.
-    let rated = others().map(|node| &node.rates).filter(|rates| rates.seconds > 0.0);
-    let rate = rated.map(|rates| rates.replicated_bytes + rates.received_bytes).max_by(f64::total_cmp);
-    match (cache, rate) {
-        (Some(cache_bytes), Some(write_rate)) => {
-            let window = Window { cache_bytes, write_rate, away_seconds };
-            (window.forecast(), window.max_away_seconds())
-        }
-        _ => (TransferForecast::Unknown, None),
     }
 }
 
@@ -478,6 +461,21 @@ fn moved_sessions(subject: &Subject) -> Option<Check> {
     Some(Check::fail(Risk::SessionStateLost.code(), cause).acceptable())
 }
 
+/// Says why the nodes do not go in the order that the operator has given.
+fn order(subject: &Subject) -> Option<Check> {
+    let (wanted, pending) = (&subject.around.order, subject.pending);
+    let is_kept = wanted.iter().filter(|node| pending.contains(node)).zip(pending).all(|(wanted, next)| wanted == next);
+    let why = "A node that was left half-way comes first, then the canary. One that a load balancer cannot let go of comes last.";
+    (!is_kept).then(|| Check::warn("order", format!("The order is {}. {why}", pending.join(", "))))
+}
+
+fn lost_commands(subject: &Subject) -> Option<Check> {
+    let of_node = |node: &String| Some(format!("{node}: {}.", subject.around.lost_commands.get(node)?));
+    let lost = Vec::from_iter(subject.pending.iter().filter_map(of_node));
+    let text = format!("{} That is safe if nothing calls them.", lost.join(" "));
+    (!lost.is_empty()).then(|| Check::fail(Risk::LostCommands.code(), text).acceptable())
+}
+
 fn in_service(subject: &Subject) -> Check {
     let code = "in-service";
     let around = subject.around;
@@ -613,6 +611,10 @@ fn backup(subject: &Subject) -> Check {
         matches!(jump(node.version, subject.target.version), Jump::Series | Jump::TooFar)
     };
     match &around.backup_age {
+        Some(Ok(age)) if *age <= around.backup_max_age => {
+            Check::pass(code, format!("The last backup is {} old.", hours(*age)))
+        }
+        _ if around.takes_backup => Check::pass(code, "No recent backup is known, so `take_backup` runs first."),
         None if subject.pending().count() == subject.nodes.len() && subject.pending().any(leaves_series) => {
             let text =
                 "An upgrade to another series has no rollback, and no backup is known: `[upgrade] backup` is not set.";
@@ -622,7 +624,7 @@ fn backup(subject: &Subject) -> Check {
         Some(Err(why)) => {
             Check::unseen(code, format!("The age of the last backup could not be read: {why}")).acceptable()
         }
-        Some(Ok(age)) if *age > around.backup_max_age => Check::fail(
+        Some(Ok(age)) => Check::fail(
             code,
             format!(
                 "The last backup is {} old, and may be {} at most ([upgrade] backup_max_age).",
@@ -631,6 +633,5 @@ fn backup(subject: &Subject) -> Check {
             ),
         )
         .acceptable(),
-        Some(Ok(age)) => Check::pass(code, format!("The last backup is {} old.", hours(*age))),
     }
 }

@@ -31,6 +31,7 @@ mod quorum;
 mod reboot;
 mod removed_options;
 mod render;
+mod roles;
 mod series;
 mod settings;
 mod shutdown;
@@ -41,9 +42,8 @@ mod timers;
 mod way_back;
 
 pub(crate) use check_names::VerdictWord;
-pub(crate) use checks::forecast;
 pub(crate) use error_log::{BadLine, Join, LogReading, Severity, read as read_log, was_shut_down};
-pub(crate) use gcache::TransferForecast;
+pub(crate) use gcache::{TransferForecast, WriteSetCache, forecast, needs_sst};
 pub(crate) use machine::{
     BALANCERS_NOTE_KEY, Effect, Ending, Entry, Event, Machine, Observed, Step, StepResult, Turn, compact, last_note,
     nodes_maybe_out_of_service, taken_out,
@@ -57,7 +57,7 @@ pub(crate) use series::may_need_sst_across_series;
 pub(crate) use settings::{NextStart, OwnSettings, SettingChange, Variable, changed_variables};
 pub(crate) use shutdown::{End, Process, shutdown_outcome};
 pub(crate) use spare::{has_left, may_reboot, may_stop};
-pub(crate) use surroundings::{Boot, Inventory, Packages, Protocols, Surroundings, Undrainable};
+pub(crate) use surroundings::{Boot, Inventory, NodeRoles, Packages, Protocols, Surroundings, Undrainable};
 pub(crate) use target::{Runs, Target};
 pub(crate) use timers::{
     JOIN_OPTIONS, has_auto_evict, is_shortened, shortest_timers_option, slow_timers, timers_as_option,

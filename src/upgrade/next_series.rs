@@ -4,7 +4,7 @@ use super::check_names::{Check, Subject};
 use super::series::{Jump, jump, path};
 use super::surroundings::Inventory;
 use crate::consent::Risk;
-use crate::ddl::knowledge::reserved_since;
+use crate::ddl::knowledge::is_reserved_in;
 use crate::quirk::Quirk;
 use crate::sql::ServerVersion;
 
@@ -101,7 +101,7 @@ fn defaults(held: &Inventory, from: ServerVersion, to: ServerVersion) -> Check {
 
 fn reserved(held: &Inventory, from: ServerVersion, to: ServerVersion) -> Check {
     const CODE: &str = "reserved-words";
-    let is_new = |word: &str| reserved_since(word).is_some_and(|since| from < since && since <= to);
+    let is_new = |word: &str| is_reserved_in(word, to) && !is_reserved_in(word, from);
     let names: Vec<&str> = held.names.iter().filter(|(_, word)| is_new(word)).map(|(name, _)| name.as_str()).collect();
     if names.is_empty() {
         return Check::pass(CODE, "No name of a table or column becomes a reserved word.");

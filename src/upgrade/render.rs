@@ -19,6 +19,9 @@ pub(crate) fn human(plan: &UpgradePlan) -> String {
     for (index, node) in plan.nodes.iter().filter(|node| plan.target.includes(&node.name)).enumerate() {
         let _ = writeln!(text, "  {}. {:width$}  {}", index + 1, node.name, line(plan, node));
     }
+    if let Some(order) = plan.order() {
+        let _ = writeln!(text, "`--order {order}` keeps this order, whichever node takes the writes then.");
+    }
     let _ = writeln!(text, "\nChecks");
     for check in &plan.checks {
         let mark = match check.verdict {
@@ -67,6 +70,10 @@ fn line(plan: &UpgradePlan, node: &NodePlan) -> String {
         Some(Step::Check) => "upgrade; ",
         _ => "",
     };
-    let writer = if node.writer && plan.target.only.is_none() { " (current writer, so it comes last)" } else { "" };
-    format!("{version}: {verb}{action}{writer}")
+    let role = match Some(node.name.as_str()) {
+        name if name == plan.canary.as_deref() => " (the canary: the run stops after it)",
+        name if name == plan.last_as_writer() => " (current writer, so it comes last)",
+        _ => "",
+    };
+    format!("{version}: {verb}{action}{role}")
 }

@@ -21,6 +21,16 @@ pub(crate) struct Surroundings {
     pub backup_age: Option<Result<u64, String>>,
     /// The maximum age of the last backup, in seconds.
     pub backup_max_age: u64,
+    /// Whether `[upgrade]` has a `take_backup` command.
+    pub takes_backup: bool,
+    /// The nodes that the operator wants first, in that order.
+    pub order: Vec<String>,
+    /// The node that goes first, and after which the run stops.
+    pub canary: Option<String>,
+    /// By node that answers: what it has for itself, or why that is unknown.
+    pub roles: BTreeMap<String, Result<NodeRoles, String>>,
+    /// By node: a sentence on the commands that its host would lose with the packages of another series.
+    pub lost_commands: BTreeMap<String, String>,
     /// A run that is open, in a few words; an upgrade that this one goes on with does not count.
     pub open_run: Result<Option<String>, String>,
     /// Whether any load balancer is configured.
@@ -81,6 +91,19 @@ pub(crate) struct Surroundings {
     pub arbitrators: Vec<String>,
 }
 
+/// What a node does or holds that no other node does.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct NodeRoles {
+    /// Its connections to sources outside the cluster, as a sentence names them.
+    pub running: Vec<String>,
+    /// Those of which a thread stands still.
+    pub stopped: Vec<String>,
+    /// How many events it runs.
+    pub events: usize,
+    /// What an SST would discard, as a sentence names it.
+    pub sst_losses: Vec<String>,
+}
+
 /// A host as it runs now.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Boot {
@@ -138,6 +161,11 @@ impl Default for Surroundings {
         Self {
             backup_age: None,
             backup_max_age: 0,
+            takes_backup: false,
+            order: Vec::new(),
+            canary: None,
+            roles: BTreeMap::new(),
+            lost_commands: BTreeMap::new(),
             open_run: Err("not checked".to_owned()),
             has_balancer: false,
             balancer_trouble: Vec::new(),

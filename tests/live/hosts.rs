@@ -1,5 +1,6 @@
 //! Upgrades on real hosts, without any command in `[upgrade]`. `tests/bench/hosts` runs them.
 
+mod own_state;
 mod patch_day;
 
 use std::io::{BufRead, BufReader};
@@ -28,6 +29,9 @@ pub fn tests() -> Vec<Test> {
         test!(Script, patch_day::in_one_command).needs(HOSTS),
         test!(Script, patch_day::killed_during_each_reboot).needs(HOSTS),
         test!(Script, patch_day::back_from_kept_packages).needs(HOSTS),
+        test!(Script, own_state::with_a_backup_a_canary_and_an_sst).needs(HOSTS),
+        test!(Script, own_state::killed_at_each_step_of_its_canary).needs(HOSTS),
+        test!(Script, own_state::the_plan_knows_the_hosts).needs(HOSTS),
         test!(Script, up_and_back).needs(HOSTS),
         test!(Script, faults_stop_it_while_all_serve).needs(HOSTS),
         test!(Script, from_numbered_packages).needs(OLD_HOSTS),

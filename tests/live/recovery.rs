@@ -5,6 +5,7 @@ use serde_json::Value;
 
 use crate::folders::{ALL_NEW, Folder, assert_says, in_shop, value};
 use crate::referee::snapshot::Snapshot;
+use crate::repetitions::accepting;
 use crate::support::{Test, database, schema, shared};
 
 pub fn tests() -> Vec<Test> {
@@ -64,7 +65,8 @@ async fn the_record_says_what_stays_and_the_file_goes_on() -> Result<(), Error> 
     folder.write(("V1__a.sql", &file(7, mended)));
     assert_says(&folder.apply(&sandbox, &[]).expect_code(3), &["Statement 2 (line 2) is not the one that has run"]);
     folder.write(("V1__a.sql", &file(100, mended)));
-    assert_says(&folder.apply(&sandbox, &[]).expect_code(0), &["goes on at statement 3 (line 3)"]);
+    let skip = accepting(&folder.apply(&sandbox, &[]).expect_code(3), "pass-over");
+    assert_says(&folder.apply(&sandbox, &[&skip]).expect_code(0), &["goes on at statement 3 (line 3)"]);
     assert_eq!(value(&sandbox, "select group_concat(n order by id) from shop.a").await?, "100,0");
     assert_says(&folder.apply(&sandbox, &[]).expect_code(0), &["Nothing is pending."]);
     schema(&sandbox, &["status", "--follow", "--exit-code"]).expect_code(0);
@@ -101,7 +103,7 @@ async fn a_file_is_broken_at_each_statement_and_mended() -> Result<(), Error> {
             let path = folder.write((if by_name { "named.sql" } else { "V1__ten.sql" }, &text));
             // No client writes between an aborted run and the next.
             let given = if by_name { &path } else { folder.path() };
-            let ran = in_shop(&sandbox, &["apply", ALL_NEW, "--accept=copied-meanwhile", given]);
+            let ran = in_shop(&sandbox, &["apply", ALL_NEW, "--accept=copied-meanwhile,pass-over", given]);
             let expected: &[i32] = if broken == TEN.len() { &[0] } else { &[5, 6] };
             assert!(expected.contains(&ran.code), "broken at {broken}: {}{}", ran.stdout, ran.stderr);
         }
@@ -121,7 +123,7 @@ async fn writes_behind_an_applied_backfill_are_not_dropped() -> Result<(), Error
     folder.write(("V1__move.sql", &file(&broken.replace(", (1)", ""))));
     assert_says(&folder.apply(&sandbox, &["--yes"]).expect_code(3), &["1 row(s) of shop.a", "copied-meanwhile"]);
     sandbox.nodes()[0].execute("UPDATE shop.a SET m = n").await?;
-    folder.apply(&sandbox, &["--yes", "--accept", "copied-meanwhile"]).expect_code(0);
+    folder.apply(&sandbox, &["--yes", "--accept", "copied-meanwhile,pass-over"]).expect_code(0);
     assert_eq!(value(&sandbox, "select m from shop.a").await?, "5");
     Ok(())
 }

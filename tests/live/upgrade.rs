@@ -2,6 +2,7 @@
 //! on the way.
 
 mod one_node;
+mod own_state;
 mod restart;
 mod second_node;
 
@@ -38,6 +39,8 @@ const SETTLE: Duration = Duration::from_secs(3);
 pub fn tests() -> Vec<Test> {
     vec![
         test!(Quick, restart::a_restart_stops_at_a_failed_start_and_is_resumed),
+        test!(Full, own_state::a_node_keeps_its_connections_and_events_through_an_sst),
+        test!(Full, own_state::the_operator_chooses_the_order_and_is_told_of_each_turn),
         test!(Full, second_node::no_node_is_stopped_while_another_is_down),
         test!(Long, second_node::no_host_is_rebooted_while_another_node_is_down),
         test!(Long, one_node::each_stop_has_a_way_on),

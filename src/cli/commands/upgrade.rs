@@ -31,6 +31,7 @@ use crate::upgrade::{UpgradePlan, VerdictWord, human};
 #[command(after_help = "Examples:
   schema upgrade plan --to 10.11.19
   schema upgrade run --to 10.11.19 --watch 10m
+  schema upgrade run --canary db3
   schema upgrade run --provider --reboot
   schema upgrade run --restart --only db2
   schema upgrade resume
@@ -70,6 +71,12 @@ struct Destination {
     /// Restart or reboot this node alone, and install nothing.
     #[arg(long, value_name = "NODE", conflicts_with_all = ["to", "rollback", "provider"])]
     only: Option<String>,
+    /// Take these nodes first, in this order, such as db3,db1.
+    #[arg(long, value_name = "NODES", value_delimiter = ',', conflicts_with = "only")]
+    order: Vec<String>,
+    /// Take this node first, and then stop with exit code 0. `schema upgrade resume` goes on, and --rollback takes it back.
+    #[arg(long, value_name = "NODE", conflicts_with_all = ["only", "rollback"])]
+    canary: Option<String>,
     #[command(flatten)]
     accept: AcceptArg,
     #[command(flatten)]
@@ -275,6 +282,8 @@ impl Destination {
             provider: self.provider,
             reboot: self.reboot,
             only: self.only,
+            order: self.order,
+            canary: self.canary,
             accept: self.accept.consent(),
             pacing: self.pacing.applied_over(options.pacing.clone()),
             ..options

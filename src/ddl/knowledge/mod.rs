@@ -12,6 +12,6 @@ pub(crate) use bugs::{bug_of, known_bugs};
 pub use facts::{Fact, FactSet, Known};
 pub use features::Feature;
 pub(crate) use features::features;
-pub(crate) use reserved_words::{newly_reserved, reserved_since};
+pub(crate) use reserved_words::{is_reserved_in, newly_reserved, reserved_since};
 pub use rules::{Asks, RULES, Rule, Versions};
 pub(crate) use rules::{INSTANT_BLOCKERS, LOCKS};

@@ -34,15 +34,15 @@ const RESERVED: &[&str] = &[
     "zerofill",
 ];
 
-/// Words that only some of the maintained series reserve, and since when.
-const SINCE: &[(&str, ServerVersion)] = &[
-    ("conversion", Quirk::ReservesToDate.since()),
-    ("offset", Quirk::ReservesOffset.since()),
-    ("row_number", Quirk::ReservesRowNumber.since()),
-    ("sql_after_gtids", Quirk::ReservesGtidWords.since()),
-    ("sql_before_gtids", Quirk::ReservesGtidWords.since()),
-    ("to_date", Quirk::ReservesToDate.since()),
-    ("vector", Quirk::ReservesVector.since()),
+/// Words that only some of the maintained releases reserve.
+const SINCE: &[(&str, Quirk)] = &[
+    ("conversion", Quirk::ReservesConversion),
+    ("offset", Quirk::ReservesOffset),
+    ("row_number", Quirk::ReservesRowNumber),
+    ("sql_after_gtids", Quirk::ReservesGtidWords),
+    ("sql_before_gtids", Quirk::ReservesGtidWords),
+    ("to_date", Quirk::ReservesToDate),
+    ("vector", Quirk::ReservesVector),
 ];
 
 /// The words that some supported versions take for names, and later ones do not.
@@ -50,11 +50,39 @@ pub(crate) fn newly_reserved() -> impl Iterator<Item = &'static str> {
     SINCE.iter().map(|(word, _)| *word)
 }
 
+/// Whether a word cannot name a column or a table of this release without quotes.
+pub(crate) fn is_reserved_in(word: &str, version: ServerVersion) -> bool {
+    match SINCE.iter().find(|(other, _)| other.eq_ignore_ascii_case(word)) {
+        Some((_, quirk)) => quirk.is_in(version),
+        None => reserved_since(word).is_some(),
+    }
+}
+
 /// Since when a word cannot name a column or a table without quotes; `None` for words that can.
 pub(crate) fn reserved_since(word: &str) -> Option<ServerVersion> {
     let word = word.to_ascii_lowercase();
     match SINCE.iter().find(|(other, _)| *other == word) {
-        Some((_, since)) => Some(*since),
+        Some((_, quirk)) => Some(quirk.since()),
         None => RESERVED.binary_search(&word.as_str()).is_ok().then_some(ServerVersion::new(10, 0, 0)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_release_can_free_a_word() {
+        for (word, version, is_reserved) in [
+            ("ROW_NUMBER", "10.6.20", false),
+            ("row_number", "10.11.19", true),
+            ("row_number", "10.11.20", false),
+            ("to_date", "12.3.3", true),
+            ("to_date", "12.3.4", false),
+            ("conversion", "12.3.4", true),
+            ("select", "12.3.4", true),
+        ] {
+            assert_eq!(is_reserved_in(word, version.parse().unwrap()), is_reserved, "{word} {version}");
+        }
     }
 }

@@ -174,6 +174,9 @@ impl Runner<'_> {
 
     /// Puts a node back in rotation whose turn was abandoned before its server stopped.
     pub(super) async fn put_back(&mut self, node: &str) -> StepResult {
+        if let Err(reason) = self.restore_own_state(node).await {
+            return StepResult::Failed { reason, serving: false };
+        }
         // If a balancer is unreachable, use the saved state, so that the others are still restored.
         let saved = self.snapshot(node).await.unwrap_or_else(|_| self.saved_balancer_state(node));
         if let Some(saved) = saved {

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use super::hosts::Hosts;
+use super::own_state::{Held, OWN_STATE_NOTE_KEY};
 use super::timers::TIMERS_NOTE_KEY;
 use crate::balancer::Fleet;
 use crate::cluster::Connector;
@@ -10,6 +12,7 @@ use crate::config::Settings;
 use crate::engine::runtime::journal_writer::JournalWriter;
 use crate::engine::runtime::upgrade_record::UpgradeRecord;
 use crate::failure::Failure;
+use crate::host::quote;
 use crate::plan::check::faults;
 use crate::plan::facts::NodeObservation;
 use crate::run::RunKind;
@@ -27,12 +30,31 @@ pub async fn forget(connector: &Connector, settings: &Settings) -> Result<Option
     };
     let UpgradeRecord { plan, entries: record } = UpgradeRecord::read(&found.run, found.last.as_ref());
     let nodes = glance_all(connector).await;
-    if let Some(wrong) = why_cannot_close(&nodes, &fleet, plan.as_ref(), &record).await {
+    let wrong = match why_cannot_close(&nodes, &fleet, plan.as_ref(), &record).await {
+        None => left_option_file(&Hosts::new(settings, connector.nodes())?, &nodes, &record).await,
+        wrong => wrong,
+    };
+    if let Some(wrong) = wrong {
         let wrong = Failure::refused(format!("The run cannot be closed. {wrong}")).next("schema upgrade resume");
         return Err(writer.leave_open(&found.run, wrong).await);
     }
     writer.forget().await?;
     Ok(Some(found.run.id))
+}
+
+/// A sentence on the run's option file, if a host still has it.
+async fn left_option_file(hosts: &Hosts, nodes: &[NodeObservation], record: &[Entry]) -> Option<String> {
+    for NodeObservation { node, .. } in nodes {
+        let Some(file) = last_note::<Held>(record, node, OWN_STATE_NOTE_KEY).and_then(|held| held.option_file) else {
+            continue;
+        };
+        if hosts.query_host(node, format!("test -e {}", quote(&file))).await.succeeded() {
+            return Some(format!(
+                "{file} keeps {node} from starting its replication and its events. Remove it, and start them."
+            ));
+        }
+    }
+    None
 }
 
 /// The first reason why the upgrade cannot be closed: an unhealthy node, one out of rotation, or timers not restored.

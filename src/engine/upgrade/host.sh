@@ -411,7 +411,7 @@ choose_missing() {
 prove() {
   version=$1 full=$(full_version "$1")
   shift
-  make_scratch
+  [ -n "${scratch-}" ] || make_scratch
   cd "$scratch"
   printf '%s\n' mariadbd "$@" > needed
   if [ $manager = apt ]; then
@@ -439,10 +439,18 @@ prove() {
   numbers=$(three_numbers "$full")
   grep -qx mariadbd incoming || mariadbd --no-defaults --version | grep -qF " $numbers-" || fail "No package that would be installed holds a server $numbers"
   choose_missing > chosen
-  if [ -s chosen ]; then "${manager}_prepare" "$version" > /dev/null; fi
+  if [ -s chosen ] && [ "$action" = prove ]; then "${manager}_prepare" "$version" > /dev/null; fi
   cat chosen
   if lacks=$(missing | grep -xFf needed); then fail "No package of $numbers holds $(echo "$lacks" | xargs), which the node needs"; fi
   [ -z "$(missing)" ] || { echo "No package of $numbers holds these commands: $(missing | xargs)" >&2; exit 4; }
+}
+
+# The same proof for a plan, which leaves nothing on the host.
+foresee() {
+  "${manager}_refresh" >&2 || true
+  [ -n "${scratch-}" ] || make_scratch
+  notes=$scratch/notes before=$scratch/notes/before-install
+  prove "$1" > /dev/null
 }
 
 # Has the new server read the configuration, from packages that are only unpacked.
@@ -548,6 +556,7 @@ case $action in
   keep) keep "$@" ;;
   prepare) "${manager}_prepare" "$@" ;;
   prove) prove "$@" ;;
+  foresee) foresee "$@" ;;
   try_login) has mariadb-upgrade || fail 'mariadb-upgrade is not installed. RHEL has it in mariadb-server-utils'; mariadb -e 'DO 0' ;;
   try_start) try_start "$@" ;;
   try_new) try_new "$@" ;;

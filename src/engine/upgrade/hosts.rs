@@ -5,9 +5,11 @@ use std::time::Duration;
 
 use crate::config::{Address, Node, Settings};
 use crate::failure::Failure;
-use crate::host::{Finished, Output, Shell, Template, Values, quote};
+use crate::host::{Finished, Outcome, Output, Shell, Template, Values, quote};
 use crate::upgrade::{Boot, JOIN_OPTIONS};
 
+/// The exit status with which `host.sh` says that the node would work, but the host would lose commands.
+pub(super) const LOSES_COMMANDS: Outcome = Outcome::Failed(4);
 /// The timeout for a host command that only reads.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
 /// The script with the default for each command that is not configured.
@@ -16,6 +18,9 @@ const SCRIPT: &str = include_str!("host.sh");
 const INSPECT: &str = include_str!("inspect.sh");
 /// The timeout for fetching the package lists and reading them.
 const LISTS_TIMEOUT: Duration = Duration::from_secs(150);
+/// The folder for the copies of a node's `master.info` files, as a word of the shell. It lies beside the data folder `$1`, which an
+/// SST empties.
+const SAVED_SOURCES: &str = r#""${1%/}.galera-schema""#;
 const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
 /// The programs through which clients may reach the cluster.
 const BALANCERS: [&str; 5] = ["haproxy", "proxysql", "maxscale", "keepalived", "glbd"];
@@ -35,12 +40,17 @@ pub(super) enum Command {
     UpgradeTables,
     Offered,
     Log,
+    TakeBackup,
+    BeforeDrain,
+    AfterReturn,
 }
 
 /// The upgrade's commands, and the remote shell that runs them on each node's host.
 #[derive(Debug)]
 pub(super) struct Hosts {
     shell: Shell,
+    /// The shell of this machine.
+    local_shell: Shell,
     /// The commands that are configured in `[upgrade]`.
     commands: BTreeMap<Command, Template>,
     hosts: BTreeMap<String, String>,
@@ -48,6 +58,8 @@ pub(super) struct Hosts {
     join_options: &'static str,
     limit: Duration,
     join_limit: Duration,
+    /// A backup that takes longer is too old when it ends.
+    backup_limit: Duration,
 }
 
 impl Hosts {
@@ -66,6 +78,9 @@ impl Hosts {
             (Command::UpgradeTables, "upgrade_tables", upgrade.upgrade_tables.as_ref()),
             (Command::Offered, "offered", unless_empty(&upgrade.offered)),
             (Command::Log, "log", unless_empty(&upgrade.log)),
+            (Command::TakeBackup, "take_backup", unless_empty(&upgrade.take_backup)),
+            (Command::BeforeDrain, "before_drain", unless_empty(&upgrade.before_drain)),
+            (Command::AfterReturn, "after_return", unless_empty(&upgrade.after_return)),
         ];
         let wrong = |key: &str, error: &dyn std::fmt::Display| Failure::usage(format!("[upgrade] {key}: {error}."));
         let mut commands = BTreeMap::new();
@@ -88,12 +103,14 @@ impl Hosts {
         };
         Ok(Self {
             shell: Shell::parse(&upgrade.shell).map_err(|error| wrong("shell", &error))?,
+            local_shell: Shell::parse("sh -c").map_err(|error| wrong("shell", &error))?,
             commands,
             hosts: nodes.iter().map(|node| (node.name.clone(), host(node))).collect(),
             version: String::new(),
             join_options: if upgrade.quick_timers { JOIN_OPTIONS } else { "" },
             limit: upgrade.command_timeout,
             join_limit: upgrade.join_timeout,
+            backup_limit: upgrade.backup_max_age.max(upgrade.command_timeout),
         })
     }
 
@@ -140,7 +157,7 @@ impl Hosts {
                 Some(script_command(&["check_config", "own-start"]))
             }
             Command::CheckConfig => Some(script_command(&["check_config"])),
-            Command::Configure | Command::Offered | Command::Log => None,
+            _ => None,
         };
         self.commands.get(&command).cloned().or_else(own)
     }
@@ -151,9 +168,12 @@ impl Hosts {
             Command::Offered | Command::Log => READ_TIMEOUT,
             // A service manager returns only after the node's state transfer.
             Command::Start => self.join_limit,
+            Command::TakeBackup => self.backup_limit,
             _ => self.limit,
         };
-        self.shell.run(&template, self.values(node), limit, see).await
+        let is_local = matches!(command, Command::TakeBackup | Command::BeforeDrain | Command::AfterReturn);
+        let shell = if is_local { &self.local_shell } else { &self.shell };
+        shell.run(&template, self.values(node), limit, see).await
     }
 
     /// Runs an action of `host.sh`.
@@ -192,6 +212,48 @@ impl Hosts {
     /// Makes a stopped server ask for an SST at its next start.
     pub(super) async fn remove_galera_state(&self, node: &str, folder: &str) -> Finished {
         self.query_host(node, as_root_if_allowed(r#"cd "$1" && rm -f grastate.dat gvwstate.dat"#, &[folder])).await
+    }
+
+    pub(super) async fn read_galera_state(&self, node: &str, folder: &str) -> Finished {
+        self.query_host(node, as_root_if_allowed(r#"cat -- "$1/grastate.dat""#, &[folder])).await
+    }
+
+    /// Writes a file that the server can read.
+    pub(super) async fn write_file(&self, node: &str, path: &str, text: &str) -> Finished {
+        self.query_host(node, as_root_if_allowed(r#"umask 022; printf %s "$2" > "$1""#, &[path, text])).await
+    }
+
+    /// Copies the files with the logins of a node's replication connections, on its host. Fails unless there are `count` of them.
+    pub(super) async fn save_sources(&self, node: &str, datadir: &str, count: usize) -> Finished {
+        let script = format!(
+            r#"umask 077; to={SAVED_SOURCES} count=$2; set -- "$1"/master*.info; mkdir -p "$to" && cp -p "$@" "$to" && [ $# -ge "$count" ]"#
+        );
+        self.query_host(node, as_root_if_allowed(&script, &[datadir, &count.to_string()])).await
+    }
+
+    /// Puts those copies into the data folder, where it lacks them.
+    pub(super) async fn put_sources_back(&self, node: &str, datadir: &str) -> Finished {
+        let script = format!(
+            r#"cd {SAVED_SOURCES} && for file in master*.info; do [ -s "$1/$file" ] || cp -p "$file" "$1" || exit; done"#
+        );
+        self.query_host(node, as_root_if_allowed(&script, &[datadir])).await
+    }
+
+    /// Removes those copies, and the run's option file.
+    pub(super) async fn remove_held_files(&self, node: &str, option_file: &str, datadir: &str) -> Finished {
+        let script = format!(r#"rm -rf {SAVED_SOURCES} ${{2:+"$2"}}"#);
+        self.query_host(node, as_root_if_allowed(&script, &[datadir, option_file])).await
+    }
+
+    /// The state of the unit `mariadb`, such as `failed`, and the step within it. `None` where the site starts the server itself.
+    pub(super) async fn unit_state(&self, node: &str) -> Option<(String, String)> {
+        if self.is_configured(Command::Start) {
+            return None;
+        }
+        let shown =
+            self.query_host(node, "systemctl show -p ActiveState -p SubState mariadb".to_owned()).await.stdout();
+        let value = |key: &str| shown.lines().find_map(|line| line.strip_prefix(key)).map(str::to_owned);
+        value("ActiveState=").zip(value("SubState="))
     }
 
     pub(super) async fn read_boot(&self, node: &str) -> Result<Boot, String> {

@@ -7,6 +7,9 @@
 #   option NAME=VALUE   a line of its option files
 #   value NAME VALUE    what the server makes of them
 #   chooser WORD        a variable or argument that chooses the option files
+#   strict NAME         an option without `loose`
+#   folder PATH         the last folder from which it reads option files, if that can be written
+#   warning TEXT        what on the host can get in the way of an upgrade
 #   ignored NAME        a variable that the unit does not pass to the server
 set -u
 # The server's user may be unable to enter the folders of the caller's PATH.
@@ -31,6 +34,20 @@ if [ -n "$unit" ]; then
     echo "obstacle the unit $unit passes --wsrep-new-cluster, so the node would found a cluster of its own"
   fi
   of_unit ExecStart | grep -q MYSQLD_OPTS || echo ignored MYSQLD_OPTS
+  # An SST is taken to need 30 s, and one more for each 30 MB.
+  limit=$(systemd-analyze timespan "$(of_unit TimeoutStartUSec)" 2> /dev/null | awk 'NR == 2 { printf "%.0f", $2 / 1000000 }')
+  needed=$(timeout 10 du -sk "$datadir/" 2> /dev/null | awk '{ printf "%.0f", 30 + $1 / 30000 }')
+  if [ "${#limit}" -lt 9 ] && [ "${limit:-0}" -gt 0 ] && [ "$limit" -lt "${needed:-0}" ]; then
+    echo "warning systemd ends a start after $limit s, which an SST may outlast. Set TimeoutStartSec=infinity for the unit $unit"
+  fi
+fi
+eval "$(apt-config shell periodic APT::Periodic::Unattended-Upgrade 2> /dev/null)"
+if [ "${periodic:-0}" != 0 ] && command -v unattended-upgrade > /dev/null &&
+  ! apt-config dump Unattended-Upgrade::Package-Blacklist | grep -qi mariadb && ! apt-mark showhold | grep -q '^mariadb-server'; then
+  echo 'warning unattended upgrades can restart its server at any time, and undo a rollback. Add "mariadb" and "galera" to their Package-Blacklist'
+elif systemctl -q is-active dnf-automatic-install.timer 2> /dev/null ||
+  { systemctl -q is-active dnf-automatic.timer && grep -qE '^apply_updates *= *(yes|[Tt]rue)' /etc/dnf/automatic.conf; } 2> /dev/null; then
+  echo 'warning dnf-automatic can restart its server at any time, and undo a rollback. Exclude the packages of MariaDB and Galera there'
 fi
 if [ -z "$pid" ] || ! grep -qsE 'mariadbd|mysqld' "/proc/$pid/cmdline"; then unknown 'its process is not visible on its host'; fi
 
@@ -63,6 +80,11 @@ if [ "$files" != "$(read_files)" ]; then
   unknown 'only root can read some of its option files'
 fi
 options=$(printf '%s\n' "$files" | awk -F= -v OFS== '/^--/ { gsub(/-/, "_", $1); sub(/^__(loose_)?/, "", $1); $1 = tolower($1); print }')
+printf '%s\n' "$files" | awk -F= '/^--/ && !/^--loose[-_]/ { name = tolower(substr($1, 3)); gsub(/-/, "_", name); print "strict " name }'
+first_file=$(arguments | sed -n 's/^--defaults-file=//p')
+folder=$({ if [ -n "$first_file" ]; then cat "$first_file"; else cat /etc/my.cnf /etc/mysql/my.cnf; fi; } 2> /dev/null |
+  awk '$1 == "!includedir" { folder = $2 } END { print folder }')
+if [ -d "$folder" ] && [ -w "$folder" ]; then echo "folder ${folder%/}"; fi
 option() { printf '%s\n' "$options" | sed -n "s/^$1=//p" | tail -n 1; }
 
 # need TEST VERB OPTION PATH

@@ -49,14 +49,18 @@ impl Runner<'_> {
         Some(text)
     }
 
+    /// The folder of the node's `grastate.dat`.
+    pub(super) fn galera_folder(&self, name: &str) -> String {
+        let folder = self.settings_before_stop(name).and_then(|mut own| own.provider_options.remove("base_dir"));
+        folder.unwrap_or_else(|| "/var/lib/mysql".to_owned())
+    }
+
     /// A node that was apart has numbered write sets of its own. An IST would skip as many of the cluster's.
     pub(super) async fn force_sst_if_apart(&self, name: &str) -> Result<(), String> {
         if self.read_note::<bool>(name, APART_NOTE_KEY).is_none() {
             return Ok(());
         }
-        let own = self.settings_before_stop(name).unwrap_or_default();
-        let folder = own.provider_options.get("base_dir").map_or("/var/lib/mysql", String::as_str);
-        let removed = self.hosts.remove_galera_state(name, folder).await;
+        let removed = self.hosts.remove_galera_state(name, &self.galera_folder(name)).await;
         if !removed.succeeded() {
             let why = removed.why();
             return Err(format!("{name} needs an SST, but its grastate.dat could not be removed: {why}. Remove it."));

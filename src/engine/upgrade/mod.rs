@@ -58,15 +58,18 @@ mod forget;
 mod hosts;
 mod membership;
 mod observe;
+mod own_state;
 mod prepare;
 mod reboot;
 mod restart;
 mod runner;
 mod schema_fingerprint;
 mod shutdown;
+mod site_commands;
 mod spare;
 mod status;
 mod steps;
+mod summary;
 mod survey;
 mod timers;
 
@@ -114,6 +117,8 @@ pub struct Options {
     pub provider: bool,
     pub reboot: bool,
     pub only: Option<String>,
+    pub order: Vec<String>,
+    pub canary: Option<String>,
     pub accept: Consent,
     /// `--confirm-each`: how the operator is asked.
     pub confirm: Option<Confirm>,
@@ -180,13 +185,20 @@ impl<'a> Upgrader<'a> {
     }
 
     async fn survey(&mut self, options: &Options) -> Result<Survey, Failure> {
-        if let Some(only) = &options.only {
-            let names = Vec::from_iter(self.connector.nodes().iter().map(|node| node.name.as_str()));
-            if !options.restart {
-                return Err(Failure::usage("`--only` needs `--restart` or `--reboot`: an upgrade takes every node."));
-            }
-            if !names.contains(&only.as_str()) {
-                return Err(Failure::usage(format!("--only: there is no node `{only}` among {}.", names.join(", "))));
+        if options.only.is_some() && !options.restart {
+            return Err(Failure::usage(
+                "`--only` needs `--restart` or `--reboot`: an upgrade takes every node. Use `--canary`.",
+            ));
+        }
+        let names = Vec::from_iter(self.connector.nodes().iter().map(|node| node.name.as_str()));
+        for (option, given) in
+            [("only", options.only.as_slice()), ("canary", options.canary.as_slice()), ("order", &options.order)]
+        {
+            if let Some(unknown) = given.iter().find(|name| !names.contains(&name.as_str())) {
+                return Err(Failure::usage(format!(
+                    "--{option}: there is no node `{unknown}` among {}.",
+                    names.join(", ")
+                )));
             }
         }
         Ok(Box::pin(survey::gather(self.settings, &self.connector, &self.fleet, &self.hosts, options)).await)
@@ -218,6 +230,7 @@ impl<'a> Upgrader<'a> {
         if let Some((name, _)) = of_another_series {
             let read = observe::inventory(&self.connector, self.connector.node(name)?).await;
             around.inventory = read.map_err(|error| error.to_string());
+            around.lost_commands = survey::lost_commands(&self.hosts, &survey.nodes, &target).await;
         }
         if let Some(run) = survey.last_upgrade.as_ref().filter(|run| run.is_open()) {
             around.half_done = nodes_maybe_out_of_service(&survey.record, &run.node_names());
@@ -284,7 +297,7 @@ impl<'a> Upgrader<'a> {
                 writer,
                 record
                     .into_iter()
-                    .filter(|entry| matches!(entry, Entry::Note { key, .. } if key != runner::REBOOT_NOTE_KEY))
+                    .filter(|entry| matches!(entry, Entry::Note { key, .. } if !runner::NOTES_OF_ONE_PLAN.contains(&key.as_str())))
                     .collect(),
             )
         } else {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::hosts::Hosts;
 use crate::cluster::{ClusterError, Connector, Node, Session, quote_text};
+use crate::config::Address;
 use crate::ddl::knowledge::newly_reserved;
 use crate::plan::facts::{NodeObservation, seen_node};
 use crate::quirk::Quirk;
@@ -52,7 +53,12 @@ pub(super) async fn next_start(connector: &Connector, hosts: &Hosts, node: &Node
         finished = hosts.inspect(&node.name, &pid_file, value("datadir"), &plugins, true).await;
     }
     if finished.succeeded() {
-        return NextStart::of(&running, &finished.stdout());
+        let mut next = NextStart::of(&running, &finished.stdout());
+        if let Address::Tcp { host, port } = &node.address {
+            let addresses = tokio::net::lookup_host((host.as_str(), *port)).await.into_iter().flatten();
+            next.require_listener_at(&Vec::from_iter(addresses.map(|it| it.ip().to_string()).chain([host.clone()])));
+        }
+        return next;
     }
     // The last line of an answer that was cut short may be any option's value.
     finished.output.retain(|line| line.error);

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::hosts::Command;
+use super::hosts::{Command, LOSES_COMMANDS};
 use super::observe;
 use super::runner::Runner;
 use super::steps::StepNote;
@@ -13,8 +13,7 @@ use crate::sql::ServerVersion;
 
 /// The exit status with which `host.sh` says that a check is not possible on this host.
 const NOT_CHECKED: Outcome = Outcome::Failed(3);
-/// The exit status with which `host.sh` says that the node would work, but the host would lose commands.
-const LOSES_COMMANDS: Outcome = Outcome::Failed(4);
+
 /// The key of the journal note with the options that switch a node's Galera on, and the words that choose its option files.
 const GALERA_OPTIONS_NOTE_KEY: &str = "galera";
 

@@ -32,6 +32,7 @@ impl Runner<'_> {
             boot.refuse_own_host(name)?;
             // The server may start with its host.
             self.require_galera(name).await?;
+            self.require_no_loss_by_sst(name).await?;
             self.hold_drain(name, false).await?;
             self.shorten_timers().await?;
             if let Err(why) = self.wait_until_spared(name, may_reboot).await {

@@ -39,6 +39,7 @@ impl Runner<'_> {
                     "innodb_fast_shutdown of {name} is {shutdown}; a new server wants files that were closed with 0 or 1."
                 ));
             }
+            self.hold_own_state(name).await?;
         }
         let process = self.process_id(name, &node).await;
         self.shorten_timers().await?;
@@ -147,6 +148,7 @@ impl Runner<'_> {
         // Shorten the timers again, in case the run was resumed at this step.
         self.shorten_timers().await?;
         self.force_sst_if_apart(name).await?;
+        self.require_no_loss_by_sst(name).await?;
         // A server that somebody had started before its reboot has taken the run past that step.
         let is_reboot_due = self.plan.target.reboot && self.reboot_withheld.is_none();
         if is_reboot_due && self.read_note::<Reboot>(name, REBOOT_NOTE_KEY).is_none() {
@@ -160,7 +162,10 @@ impl Runner<'_> {
             loop {
                 match timeout(LOG_EVERY, &mut work).await {
                     Ok(finished) => break finished,
-                    Err(_) => self.report_progress(name, begun).await,
+                    Err(_) => {
+                        self.require_live_unit(name, &["deactivating"]).await?;
+                        self.report_progress(name, begun).await;
+                    }
                 }
             }
         };
@@ -192,6 +197,9 @@ impl Runner<'_> {
             }
             if read_at.elapsed() > LOG_EVERY {
                 read_at = Instant::now();
+                if node.facts.is_err() {
+                    self.require_live_unit(name, &["deactivating", "failed"]).await?;
+                }
                 if let Ok(log) = self.read_error_log(name).await {
                     let unchanged_for = match &last_log {
                         Some((since, text)) if *text == log => since.elapsed(),
@@ -236,7 +244,21 @@ impl Runner<'_> {
         };
         self.joins.insert(name.to_owned(), how.to_owned());
         self.report(UpgradeEvent::Joined { transfer: how, seconds, write_sets }, name, text);
+        if how != "incremental" {
+            self.note_sst(name, how == "full").await?;
+        }
         Ok(how.to_owned())
+    }
+
+    /// Fails if the node's unit is in one of these states. The log of a server that systemd has given up may still say SYNCED.
+    async fn require_live_unit(&self, name: &str, bad_states: &[&str]) -> Result<(), String> {
+        let unit = self.hosts.unit_state(name).await;
+        let Some((state, step)) = unit.filter(|(state, _)| bad_states.contains(&state.as_str())) else { return Ok(()) };
+        Err(format!(
+            "The unit of {name} is {state} ({step}), so its server will not join. `systemctl status mariadb` there says why; an SST \
+             may have outlasted TimeoutStartSec. See that its process has ended, and resume.{}",
+            self.error_log_summary(name).await
+        ))
     }
 
     /// Upgrades the system tables to the new version. Skipped for a plain restart.

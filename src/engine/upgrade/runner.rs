@@ -21,11 +21,12 @@ use crate::engine::runtime::active_run::ActiveRun;
 use crate::engine::runtime::journal_writer::JournalError;
 use crate::engine::runtime::pacer::{Pacer, Passage, WaitReasons};
 use crate::engine::runtime::signals::Stop;
+use crate::engine::runtime::wait::stand_by;
 use crate::event::{self, UpgradeEvent};
 use crate::failure::{ExitCode, Failure};
 use crate::plan::check::{Verdict, faults_of};
 use crate::plan::facts::{NodeObservation, Unseen, nodes_by};
-use crate::report::track::upgrade_segments;
+use crate::report::track::{upgrade_segments, wait_description};
 use crate::run::{Direction, RunState, pacing};
 use crate::upgrade::{
     BALANCERS_NOTE_KEY, Effect, Ending, Entry, Event, Machine, Observed, OwnSettings, Runs, Step, StepResult, Target,
@@ -33,8 +34,19 @@ use crate::upgrade::{
 };
 
 /// The checks whose warnings a run repeats, because with `--yes` nobody has seen the plan.
-const CHECKS_TO_WARN_AGAIN: [&str; 6] =
-    ["members", "provider", "can-start", "settings-change", "package-lists", "way-back"];
+const CHECKS_TO_WARN_AGAIN: [&str; 9] = [
+    "members",
+    "provider",
+    "can-start",
+    "settings-change",
+    "package-lists",
+    "way-back",
+    "host-setup",
+    "sst-discards",
+    "order",
+];
+/// How often a step says that it is still under way.
+const SIGN_OF_LIFE_EVERY: Duration = Duration::from_secs(8);
 /// The key of the journal note with a node's settings before it was stopped.
 pub(super) const OLD_SETTINGS_NOTE_KEY: &str = "before";
 /// The key of the journal note with the objects that differed between nodes before a node's turn. Verification ignores them.
@@ -45,6 +57,12 @@ pub(super) const AT_START_NOTE_KEY: &str = "balancers-at-start";
 pub(super) const APART_NOTE_KEY: &str = "apart";
 /// The key of the journal note with a node's [`Reboot`].
 pub(super) const REBOOT_NOTE_KEY: &str = "reboot";
+/// The key of the journal note which says that the run has stopped after its canary. It belongs to no node.
+const CANARY_NOTE_KEY: &str = "canary";
+/// The key of the journal note with a node's line of the summary.
+pub(super) const TURN_NOTE_KEY: &str = "turn";
+/// The notes that a rollback or another target does not take over.
+pub(super) const NOTES_OF_ONE_PLAN: [&str; 3] = [REBOOT_NOTE_KEY, CANARY_NOTE_KEY, TURN_NOTE_KEY];
 
 #[derive(Serialize, Deserialize)]
 pub(super) struct Reboot {
@@ -86,7 +104,11 @@ pub(super) struct Runner<'a> {
     pacer: Pacer,
     record: Vec<Entry>,
     /// The duration of each step, by node, in seconds.
-    seconds: BTreeMap<String, BTreeMap<&'static str, f64>>,
+    pub(super) seconds: BTreeMap<String, BTreeMap<&'static str, f64>>,
+    /// By node: what the operator must know after the run.
+    pub(super) remarks: BTreeMap<String, Vec<String>>,
+    /// The canary has had its turn, and the run stops for that reason.
+    pub(super) stops_for_canary: bool,
     /// The kind of state transfer by which each node rejoined.
     pub(super) joins: BTreeMap<String, String>,
     pub(super) watched: Option<String>,
@@ -134,6 +156,8 @@ impl<'a> Runner<'a> {
             run,
             record,
             seconds: BTreeMap::new(),
+            remarks: BTreeMap::new(),
+            stops_for_canary: false,
             joins: BTreeMap::new(),
             watched: None,
         })
@@ -162,6 +186,11 @@ impl<'a> Runner<'a> {
             if check.verdict == Verdict::Warned && CHECKS_TO_WARN_AGAIN.contains(&check.code.as_str()) {
                 self.run.reporter.hint(check.text.clone());
             }
+        }
+        if let Some(order) = self.plan.order().filter(|_| self.record.is_empty()) {
+            let why =
+                self.plan.last_as_writer().map(|node| format!(" {node} is last, because it takes most writes now."));
+            self.run.reporter.hint(format!("The order is {}.{}", order.replace(',', ", "), why.unwrap_or_default()));
         }
         let reboots = self.plan.target.reboot;
         let mut effect = machine.begin();
@@ -201,6 +230,13 @@ impl<'a> Runner<'a> {
         node: &str,
         confirm: Option<Confirm>,
     ) -> Result<Event, Broken> {
+        let is_behind_canary = self.plan.canary.as_ref().is_some_and(|canary| canary != node);
+        if machine.can_wait() && is_behind_canary && self.read_note::<bool>("", CANARY_NOTE_KEY).is_none() {
+            let note = Entry::Note { node: String::new(), key: CANARY_NOTE_KEY.to_owned(), value: json!(true) };
+            self.write(note).await.map_err(Broken::Journal)?;
+            self.stops_for_canary = true;
+            return Ok(Event::Answered(false));
+        }
         if machine.can_wait()
             && let Passage::Stop(cause) = self.checkpoint(node).await?
         {
@@ -265,6 +301,7 @@ impl<'a> Runner<'a> {
             }
         };
         tokio::pin!(work, lost);
+        let begun = Instant::now();
         let result = loop {
             tokio::select! {
                 biased;
@@ -280,6 +317,13 @@ impl<'a> Runner<'a> {
                     reporter.hint(format!("Asked to stop: {then}. A second Ctrl-C stops at once."));
                 }
                 text = &mut lost => return Err(Broken::Journal(JournalError::Lost(text))),
+                () = stand_by(SIGN_OF_LIFE_EVERY) => {
+                    let Some((node, step)) = &what else { continue };
+                    let seconds = begun.elapsed().as_secs_f64();
+                    let text = format!("For {seconds:.0} s: {}.", wait_description(*step, node));
+                    let event = UpgradeEvent::StepContinues { step: *step, seconds };
+                    reporter.show(event::Event::Upgrade { event, node: Some(node.clone()), text });
+                }
             }
         };
         if heard > 0 {
@@ -303,6 +347,7 @@ impl<'a> Runner<'a> {
             let look = self.held.as_deref() != Some(node) || matches!(step, Step::Start | Step::UpgradeTables);
             let held = if out && look { self.hold_drain(node, step > Step::Start).await } else { Ok(()) };
             let held = if held.is_ok() && step > Step::Join { self.require_membership(node).await } else { held };
+            let held = if held.is_ok() { self.give_notice(node, step).await } else { held };
             let outcome = match step {
                 _ if held.is_err() => held.map(|()| String::new()),
                 Step::Check => self.check(node).await,
@@ -420,13 +465,26 @@ impl<'a> Runner<'a> {
         self.run.reporter.hint_about(node, text);
     }
 
+    /// Says something now, and again in the summary.
+    pub(super) fn remark(&mut self, node: &str, text: impl Into<String>) {
+        let text = text.into();
+        self.hint(node, text.clone());
+        self.remarks.entry(node.to_owned()).or_default().push(text);
+    }
+
     async fn finish(mut self, ending: Ending) -> Result<String, Failure> {
+        let out = match &ending {
+            Ending::StoppedWithout { node, .. } => Some(node.clone()),
+            _ => None,
+        };
+        self.withdraw_notices(out.as_deref()).await;
         self.restore_timers().await;
         let left = self.compare_balancers().await;
         left.iter().for_each(|difference| self.run.reporter.hint(difference.clone()));
         let noun = self.plan.noun();
         let (state, failure) = match &ending {
             Ending::Complete => (RunState::Done, None),
+            Ending::StoppedInService { .. } if self.stops_for_canary => (RunState::Stopped, None),
             Ending::StoppedInService { changed: false, reason } if !self.touched => (
                 RunState::Refused,
                 Some(
@@ -458,10 +516,6 @@ impl<'a> Runner<'a> {
                 (RunState::Stopped, Some(resumable_failure(&self.plan, message).hint(look)))
             }
         };
-        let out = match &ending {
-            Ending::StoppedWithout { node, .. } => Some(node.clone()),
-            _ => None,
-        };
         let code = failure.as_ref().map_or(ExitCode::Done, |failure| failure.code);
         let wall = self.run.reporter.elapsed();
         let summary = json!({
@@ -474,12 +528,13 @@ impl<'a> Runner<'a> {
             "seconds": self.seconds,
             "joins": self.joins,
             "left": left,
-            "reason": failure.as_ref().map(|failure| failure.message.clone()),
+            "reason": failure.as_ref().map(|failure| failure.message.clone()).or(self.canary_sentence()),
         });
         self.run.stop_sampling().await;
         let closed = self.run.writer.finish(state, &summary).await;
         let done =
             if noun == "upgrade" { "Every node is upgraded.".to_owned() } else { format!("The {noun} is done.") };
+        let done = self.canary_sentence().unwrap_or(done);
         let text = failure.as_ref().map_or(&done, |failure| &failure.message);
         let times = [
             ("seconds", json!(self.seconds)),
@@ -505,6 +560,7 @@ impl<'a> Runner<'a> {
         let failure = match broken {
             Broken::Aborted => {
                 let out = machine.position().map(|(node, _)| node);
+                self.withdraw_notices(out).await;
                 let reason = format!("Stopped at once, as you asked. {position}");
                 let code = ExitCode::Resumable.number();
                 let summary =
@@ -519,106 +575,6 @@ impl<'a> Runner<'a> {
         };
         self.run.reporter.report(finished(RunState::Stopped, failure.code, &failure.message, Map::new()));
         failure
-    }
-
-    fn time_breakdown(&self, wall: f64) -> Parts {
-        let sum = |steps: &[Step]| -> f64 {
-            let of = |node: &BTreeMap<&str, f64>| steps.iter().filter_map(|step| node.get(step.name())).sum::<f64>();
-            // An empty sum is -0.0, which would be printed with its sign.
-            self.seconds.values().map(of).sum::<f64>().abs()
-        };
-        let servers = sum(&[Step::Stop, Step::Reboot, Step::Start, Step::Join]);
-        let (settle, drain) = (sum(&[Step::Settle]), sum(&[Step::Drain]));
-        let site = sum(&[Step::Prepare, Step::Install, Step::Configure, Step::UpgradeTables]);
-        Parts { wall, servers, settle, drain, site }
-    }
-
-    fn summary(&self, wall: f64) -> String {
-        use std::fmt::Write;
-        let target = &self.plan.target;
-        let who = target.only.as_ref().map_or("Every node".to_owned(), |node| format!("Node {node}"));
-        let restarted = match (target.reboot, target.restart) {
-            (true, _) => "was rebooted, and ",
-            (_, true) => "was restarted, and ",
-            _ => "",
-        };
-        let provider = target.provider.as_ref().map_or(String::new(), |it| format!(" with provider {it}"));
-        let mut text = format!("{who} {restarted}runs {target}{provider}.\n\n");
-        let width = self.seconds.keys().map(String::len).max().unwrap_or(0).max(4);
-        let _ = writeln!(
-            text,
-            "  {:width$}  {:>7}  {:>7}  {:>7}  {:>7}  {:>7}  came back by",
-            "node", "drain", "stop", "install", "start", "join"
-        );
-        for (node, steps) in &self.seconds {
-            let of = |name: &str| steps.get(name).copied().unwrap_or(0.0);
-            let join = self.joins.get(node).map_or("-", String::as_str);
-            let _ = writeln!(
-                text,
-                "  {node:width$}  {:>6.1}s  {:>6.1}s  {:>6.1}s  {:>6.1}s  {:>6.1}s  {join}",
-                of("drain"),
-                of("stop"),
-                of("install"),
-                of("reboot") + of("start"),
-                of("join"),
-            );
-        }
-        let _ = writeln!(text, "\n{}", self.time_breakdown(wall).sentence());
-        if let Some(watched) = &self.watched {
-            let _ = writeln!(text, "{watched}");
-        }
-        let _ = writeln!(text, "The nodes' states and the commands' output are in {}.", self.bundle.dir().display());
-        text
-    }
-}
-
-/// Where the time of a run went, in seconds.
-struct Parts {
-    wall: f64,
-    /// The servers' own stop, start and join.
-    servers: f64,
-    settle: f64,
-    /// Waiting for clients to leave.
-    drain: f64,
-    /// The prepare, install, configure and upgrade_tables commands.
-    site: f64,
-}
-
-impl Parts {
-    fn rest(&self) -> f64 {
-        (self.wall - self.servers - self.settle - self.drain - self.site).max(0.0)
-    }
-
-    fn ratio(&self) -> Option<f64> {
-        let least = self.servers + self.settle;
-        (least > 0.0).then(|| self.wall / least)
-    }
-
-    fn json(&self) -> Value {
-        json!({
-            "servers": self.servers,
-            "settle": self.settle,
-            "drain": self.drain,
-            "commands": self.site,
-            "rest": self.rest(),
-            "ratio": self.ratio(),
-        })
-    }
-
-    fn sentence(&self) -> String {
-        let ratio = self
-            .ratio()
-            .map_or(String::new(), |ratio| format!(" That is {ratio:.2} times the servers' own time and the settles."));
-        format!(
-            "{:.1} s in all: the servers' own stop, start and join {:.1} s, settles {:.1} s, clients leaving {:.1} s, \
-             installation and other commands {:.1} s, the rest {:.1} s.{ratio}",
-            self.wall,
-            self.servers,
-            self.settle,
-            self.drain,
-            self.site,
-            self.rest(),
-        )
     }
 }
 

@@ -6,6 +6,7 @@ use serde_json::json;
 
 use super::runner::{OLD_SETTINGS_NOTE_KEY, Runner, SCHEMA_DIFF_NOTE_KEY};
 use super::{observe, schema_fingerprint};
+use crate::cluster::Session;
 use crate::cluster::facts::glance_all;
 use crate::consent::{Risk, advice};
 use crate::engine::runtime::signals::Stop;
@@ -38,6 +39,7 @@ pub(super) type StepNote = Result<String, String>;
 impl Runner<'_> {
     /// Checks that the cluster is healthy and can do without the node, and forecasts the node's state transfer.
     pub(super) async fn check(&mut self, node: &str) -> StepNote {
+        self.take_backup_if_due(node).await?;
         let mut nodes = self.wait_healthy().await?;
         if let Some((when, earlier)) = self.last_look.take() {
             observe::compute_rates(&mut nodes, &earlier, when.elapsed());
@@ -338,7 +340,28 @@ impl Runner<'_> {
         }
         let seconds = wait.elapsed().as_secs_f64();
         self.run.reporter.report(Event::CaughtUp { node: name.to_owned(), seconds, queue: longest });
+        self.wait_until_warm(name).await?;
+        self.restore_own_state(name).await?;
         Ok(String::new())
+    }
+
+    /// Waits while the node loads its buffer pool. Its first clients would otherwise read each page from the disk.
+    async fn wait_until_warm(&self, name: &str) -> Result<(), String> {
+        const SQL: &str = "SELECT variable_value FROM information_schema.global_status \
+            WHERE variable_name = 'INNODB_BUFFER_POOL_LOAD_STATUS' AND variable_value LIKE 'Load%'";
+        let (node, limit) = (self.node(name)?, self.settings.upgrade.warm_timeout);
+        let mut wait = Wait::new(format!("{name} to load its buffer pool"), limit, self.first_signal.clone());
+        let loading = async |session: &mut Session| session.query(SQL).await?.scalar::<String>();
+        while let Ok(Some(status)) = self.connector.observe(node, loading).await {
+            if wait.pause(5 * POLL_INTERVAL).await.is_err() {
+                self.hint(
+                    name,
+                    format!("It gets clients before its buffer pool is loaded (`warm_timeout`): {status}."),
+                );
+                break;
+            }
+        }
+        Ok(())
     }
 
     /// The balancers that send the node no sessions although they did when the plan was made.
@@ -350,6 +373,7 @@ impl Runner<'_> {
 
     /// Lets the node serve for the settle time, and checks that it stays healthy.
     pub(super) async fn settle(&mut self, name: &str) -> StepNote {
+        self.withdraw_notice(name, false).await?;
         let mut wait =
             Wait::new(format!("{name} to settle"), self.settings.upgrade.settle, self.first_signal.clone()).announced();
         let mut looked = Instant::now();
@@ -380,6 +404,7 @@ impl Runner<'_> {
         self.last_look = Some((Instant::now(), nodes));
         // What was found on a restarted node is accepted only for its turn.
         self.plan.accepted = self.plan.accepted.clone().without(Risk::ErrorLog).without(Risk::SchemaDiffers);
+        self.note_finished_turn(name).await?;
         self.report(UpgradeEvent::Healthy, name, "The whole cluster is healthy.");
         Ok(String::new())
     }
@@ -402,7 +427,7 @@ impl Runner<'_> {
 }
 
 /// Joins the first few names, and counts the rest.
-fn list(names: &[String]) -> String {
+pub(super) fn list(names: &[String]) -> String {
     const SHOWN: usize = 8;
     let shown = names.iter().take(SHOWN).cloned().collect::<Vec<_>>().join(", ");
     if names.len() > SHOWN { format!("{shown} and {} more", names.len() - SHOWN) } else { shown }

@@ -6,8 +6,8 @@ use std::time::{Duration, SystemTime};
 
 use serde::Deserialize;
 
-use super::hosts::{Command, Hosts};
-use super::{Options, observe};
+use super::hosts::{Command, Hosts, LOSES_COMMANDS};
+use super::{Options, observe, own_state};
 use crate::balancer::{Absence, Fleet, Trouble};
 use crate::cluster::facts::glance_all;
 use crate::cluster::journal::{Journal, RunRow};
@@ -21,7 +21,7 @@ use crate::engine::runtime::upgrade_record::UpgradeRecord;
 use crate::engine::runtime::wait::Wait;
 use crate::host::{Finished, Outcome, Shell, Template, Values, quote};
 use crate::join::join_all;
-use crate::plan::facts::{NodeObservation, seen_node};
+use crate::plan::facts::{NodeObservation, seen_node, seen_nodes};
 use crate::run::RunKind;
 use crate::upgrade::{Entry, Packages, ProviderVersion, Surroundings, Target, Undrainable, UpgradePlan};
 
@@ -64,6 +64,8 @@ pub(super) async fn gather(
     let answering = connector.nodes().iter().filter(|node| seen_node(&nodes, &node.name).is_some());
     let looks = answering.map(|node| async { (node.name.clone(), observe::next_start(connector, hosts, node).await) });
     let next_starts = BTreeMap::from_iter(join_all(looks).await);
+    let roles = connector.nodes().iter().zip(connector.observe_all(own_state::roles).await);
+    let roles = roles.map(|(node, roles)| (node.name.clone(), roles.map_err(|error| error.to_string()))).collect();
     let unit_drops_options =
         !hosts.is_configured(Command::Start) && next_starts.values().any(|it| it.ignores_join_options);
     let mut boots = BTreeMap::new();
@@ -90,6 +92,11 @@ pub(super) async fn gather(
     let around = Surroundings {
         backup_age,
         backup_max_age: settings.upgrade.backup_max_age.as_secs(),
+        takes_backup: hosts.has(Command::TakeBackup),
+        order: options.order.clone(),
+        canary: options.canary.clone(),
+        roles,
+        lost_commands: BTreeMap::new(),
         open_run,
         has_balancer: fleet.why_consent_is_needed().is_none(),
         balancer_trouble: balancers.trouble,
@@ -123,6 +130,22 @@ pub(super) async fn gather(
         arbitrators: observe::arbitrators(connector).await,
     };
     Survey { nodes, around, last_upgrade, record, last_plan }
+}
+
+/// By node: the commands that no package of the target's series holds. Each host reads the packages in a temporary folder.
+pub(super) async fn lost_commands(
+    hosts: &Hosts,
+    nodes: &[NodeObservation],
+    target: &Target,
+) -> BTreeMap<String, String> {
+    let pending = seen_nodes(nodes)
+        .filter(|(_, facts)| hosts.uses_packages() && facts.version.series() != target.version.series());
+    let looks = pending.map(|(node, _)| async move {
+        let proof = hosts.run_script_action(node, &["foresee", &target.text]).await;
+        let said = proof.output.last().filter(|_| proof.outcome == LOSES_COMMANDS)?;
+        Some((node.to_owned(), said.line.clone()))
+    });
+    join_all(looks).await.into_iter().flatten().collect()
 }
 
 /// Observes all nodes twice, to compute their rates.
@@ -289,7 +312,7 @@ fn free_bytes(df: &Finished) -> Option<u64> {
     kib.checked_mul(1024)
 }
 
-async fn backup_age(settings: &Settings) -> Option<Result<u64, String>> {
+pub(super) async fn backup_age(settings: &Settings) -> Option<Result<u64, String>> {
     let upgrade = &settings.upgrade;
     if let Some(file) = &upgrade.backup_file {
         return Some(file_age(file));

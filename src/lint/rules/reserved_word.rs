@@ -1,7 +1,7 @@
 //! Names that are reserved words, in this version or a later one.
 
 use crate::ddl::ast::{Body, Ident, Operation};
-use crate::ddl::knowledge::reserved_since;
+use crate::ddl::knowledge::{is_reserved_in, reserved_since};
 use crate::lint::context::OLDEST_MAINTAINED_VERSION;
 use crate::lint::{Edit, Group, ParsedFile, Rule, Severity, Sink, Unit};
 
@@ -51,6 +51,8 @@ fn judge(file: &ParsedFile<'_>, unit: &Unit<'_>, name: &Ident, sink: &mut Sink) 
     let upper = name.value.to_ascii_uppercase();
     let series = format!("{}.{}", since.major, since.minor);
     let (severity, message) = match file.context.version {
+        // A later release has freed the word.
+        Some(version) if version >= since && !is_reserved_in(&name.value, version) => return,
         Some(version) if version >= since => (
             Severity::Error,
             format!("{upper} is a reserved word in MariaDB {version}: without backticks this is a syntax error."),

@@ -131,7 +131,11 @@ pub fn words(event: &Stamped, style: Style) -> Option<Line> {
             event: UpgradeEvent::StepStarted { .. } | UpgradeEvent::Check { .. } | UpgradeEvent::RunFinished { .. },
             ..
         } => None,
-        Event::Upgrade { event: UpgradeEvent::JoinProgress { .. }, node, text } => progress(about(node, text)),
+        Event::Upgrade {
+            event: UpgradeEvent::JoinProgress { .. } | UpgradeEvent::StepContinues { .. },
+            node,
+            text,
+        } => progress(about(node, text)),
         Event::Hint { node, text } | Event::Upgrade { node, text, .. } => log(about(node, text)),
     }
 }

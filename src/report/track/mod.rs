@@ -88,7 +88,7 @@ pub(crate) fn stage_of(step: Step) -> Option<Stage> {
 }
 
 /// What an upgrade waits for in a step.
-fn wait_description(step: Step, node: &str) -> String {
+pub(crate) fn wait_description(step: Step, node: &str) -> String {
     match step {
         Step::Check | Step::Health => "looking at the nodes".to_owned(),
         Step::Capture => format!("writing down the state of {node}"),

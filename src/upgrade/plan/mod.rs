@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::check_names::{Check, Subject};
-use super::gcache::TransferForecast;
+use super::gcache::{TransferForecast, forecast};
 use super::{Protocols, Runs, SettingChange, Step, Surroundings, Target, Turn, checks, way_back};
 use crate::consent::{self, Consent, Question, Risk, SiteQuestion};
 use crate::plan::check::Verdict;
@@ -21,7 +21,7 @@ pub struct UpgradePlan {
     /// The version that every node will run.
     pub target: Target,
     /// The nodes in the order in which they are taken: those that are half-way first, then those that any balancer can let
-    /// go of, the writer last.
+    /// go of. Among those the operator's order holds; otherwise the writer is last.
     pub nodes: Vec<NodePlan>,
     pub checks: Vec<Check>,
     /// Whether there will be a way back, in a sentence.
@@ -41,6 +41,9 @@ pub struct UpgradePlan {
     /// What the group spoke when the plan was made.
     #[serde(default)]
     pub protocols: Protocols,
+    /// The node after whose turn the run stops.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub canary: Option<String>,
 }
 
 /// What will be done to one node.
@@ -89,6 +92,22 @@ impl UpgradePlan {
             Direction::Forward => format!("upgrade {nodes} nodes to {target}"),
             Direction::Back => format!("roll back {nodes} nodes to {target}"),
         }
+    }
+
+    /// The nodes that get a turn, as `--order` takes them. `None` if there is no choice.
+    pub(crate) fn order(&self) -> Option<String> {
+        let names = Vec::from_iter(self.turns().into_iter().map(|turn| turn.node));
+        (names.len() > 1).then(|| names.join(","))
+    }
+
+    /// The writer, if that is why it comes last.
+    pub(crate) fn last_as_writer(&self) -> Option<&str> {
+        self.nodes.last().filter(|node| node.writer && self.order().is_some()).map(|node| node.name.as_str())
+    }
+
+    /// Whether the plan has shown that the option files give a node other replication filters.
+    pub(crate) fn shows_change_of_filters(&self, name: &str) -> bool {
+        self.node(name).is_some_and(|node| node.changes.iter().any(|change| change.name.starts_with("replicate_")))
     }
 
     /// What messages call the run.
@@ -220,7 +239,7 @@ pub(crate) fn make(
                 Runs::Unknown if !again => Runs::Yes,
                 runs => runs,
             });
-            let (transfer, window_seconds) = checks::forecast(nodes, name, around.away_seconds);
+            let (transfer, window_seconds) = forecast(nodes, name, around.away_seconds);
             let begin = if target.includes(name) { first_step(runs, half_done(name).is_some(), mixed) } else { None };
             let next_start = if begin == Some(Step::Check) { around.next_starts.get(name) } else { None };
             NodePlan {
@@ -244,7 +263,10 @@ pub(crate) fn make(
     // Nodes that run the target are verified before another one is taken.
     planned.sort_by_key(|node| {
         let last = around.last.contains(&node.name);
-        (half_done(&node.name).is_none(), node.begin.is_some_and(|step| step < Step::Stop), last, node.writer)
+        let chosen = around.order.iter().position(|name| *name == node.name).unwrap_or(usize::MAX);
+        let is_later = around.canary.as_ref() != Some(&node.name);
+        let is_untouched = node.begin.is_some_and(|step| step < Step::Stop);
+        (half_done(&node.name).is_none(), is_untouched, is_later, last, chosen, node.writer)
     });
     let pending: Vec<String> = planned
         .iter()
@@ -260,6 +282,7 @@ pub(crate) fn make(
         nodes: planned,
         checks: checks::all(&subject),
         protocols: around.protocols,
+        canary: around.canary.clone(),
         accepted: accepted.clone(),
         watch_seconds: 0,
         away_seconds: around.away_seconds,
@@ -267,13 +290,12 @@ pub(crate) fn make(
     }
 }
 
-/// The node on which most transactions begin, when any begin at all.
+/// The node on which at least twice as many transactions begin as on all others together. Where the nodes share the writes, a small
+/// lead would give each plan another order.
 fn main_writer(nodes: &[NodeObservation]) -> Option<&str> {
-    seen_nodes(nodes)
-        .map(|(name, facts)| (name, facts.rates.replicated))
-        .filter(|(_, rate)| *rate > 0.0)
-        .max_by(|(_, a), (_, b)| a.total_cmp(b))
-        .map(|(name, _)| name)
+    let all: f64 = seen_nodes(nodes).map(|(_, facts)| facts.rates.replicated).sum();
+    let leads = |rate: f64| rate > 0.0 && rate >= 2.0 * (all - rate);
+    seen_nodes(nodes).find(|(_, facts)| leads(facts.rates.replicated)).map(|(name, _)| name)
 }
 
 /// The first step that a node needs. `runs` is `None` for one that does not answer.

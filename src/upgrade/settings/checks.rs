@@ -45,7 +45,16 @@ pub(in crate::upgrade) fn all(subject: &Subject) -> Vec<Check> {
         true => Check::pass(Risk::SettingsChange.code(), "The option files give the values that the nodes run."),
         false => Check::warn(Risk::SettingsChange.code(), sentences.join(" ")),
     };
-    [can_start, settings].into_iter().chain(read_only(subject)).collect()
+    [can_start, settings].into_iter().chain(read_only(subject)).chain(host_setup(subject)).collect()
+}
+
+/// Warns of what on a host can get in the run's way.
+fn host_setup(subject: &Subject) -> Option<Check> {
+    let of_node = |(node, _): (&'_ str, _)| subject.around.next_starts.get_key_value(node);
+    let warnings = subject.pending().filter_map(of_node);
+    let warnings = warnings.flat_map(|(node, next)| next.warnings.iter().map(|text| (node.as_str(), text.clone())));
+    let warnings = Vec::from_iter(warnings);
+    (!warnings.is_empty()).then(|| Check::warn("host-setup", texts_with_their_nodes(&warnings)))
 }
 
 /// Refuses if a standby would take writes, or if no node would.

@@ -154,6 +154,9 @@ const VOLATILE_VARIABLES: &[&str] = &[
     "evs.causal_keepalive_period",
 ];
 
+/// What the run sets until the node has caught up.
+const HELD_VARIABLES: [&str; 2] = ["event_scheduler", "skip_slave_start"];
+
 /// Whether a value may hold a password. A command or an SQL text may.
 fn is_secret(name: &str) -> bool {
     let words = ["password", "passphrase", "auth", "secret", "token", "filekey", "_cmd", "init_connect", "init_slave"];
@@ -168,7 +171,8 @@ pub(crate) fn changed_variables(before: &BTreeMap<String, String>, after: &BTree
     };
     let (before, after) = (with_options(before), with_options(after));
     let phrase = |(name, now): (&String, &String)| {
-        let then = before.get(name).filter(|then| *then != now && !VOLATILE_VARIABLES.contains(&name.as_str()))?;
+        let is_own = VOLATILE_VARIABLES.contains(&name.as_str()) || HELD_VARIABLES.contains(&name.as_str());
+        let then = before.get(name).filter(|then| *then != now && !is_own)?;
         let shown = |value: &String| (!is_secret(name)).then(|| value.clone());
         Some(SettingChange { name: name.clone(), before: shown(then), after: shown(now) }.to_string())
     };

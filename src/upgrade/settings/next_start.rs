@@ -1,6 +1,6 @@
 //! What a node's next start will do: its running values, held against what its option files give.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::values::{is_same, provider_default};
 use super::{SettingChange, VOLATILE_VARIABLES, is_secret, is_watched};
@@ -46,6 +46,14 @@ pub(crate) struct NextStart {
     pub choosers: Vec<String>,
     /// The unit does not pass `MYSQLD_OPTS` to the server, as in openSUSE.
     pub ignores_join_options: bool,
+    /// What on the host can get in the run's way.
+    pub warnings: Vec<String>,
+    /// The options that the files name without `loose`, so that a server which lacks one does not start.
+    pub strict_options: BTreeSet<String>,
+    /// The files have `skip_slave_start`.
+    pub skips_replication: bool,
+    /// The last folder from which the server reads option files, if the run can write there.
+    pub option_folder: Option<String>,
 }
 
 #[derive(Default)]
@@ -66,6 +74,9 @@ impl NextStart {
                 "unknown" => next.unknown = Some(text.to_owned()),
                 "chooser" => next.choosers.push(text.to_owned()),
                 "ignored" => next.ignores_join_options = true,
+                "warning" => next.warnings.push(text.to_owned()),
+                "strict" => drop(next.strict_options.insert(text.to_owned())),
+                "folder" => next.option_folder = Some(text.to_owned()),
                 "option" => {
                     let (name, value) = text.split_once('=').unwrap_or((text, "ON"));
                     files.written.entry(name).or_default().push(value);
@@ -91,6 +102,9 @@ impl NextStart {
         }
         let compared = running.iter().filter(|it| !VOLATILE_VARIABLES.contains(&it.name.as_str()));
         let compared = compared.filter(|it| !it.name.starts_with("wsrep_provider_"));
+        // The run restores a scheduler that SET GLOBAL has switched.
+        let compared = compared.filter(|it| it.name != "event_scheduler" || it.origin != "SQL");
+        next.skips_replication = files.value("skip_slave_start") == "ON";
         if files.parsed.is_empty() {
             next.unknown.get_or_insert_with(|| "the server does not list its options".to_owned());
             let set = compared.filter(|it| it.origin == "SQL" && !is_same(&it.name, &it.value, &it.default));
@@ -114,6 +128,19 @@ impl NextStart {
             next.obstacles.extend(changed.map(|change| format!("it would not join after a change of {change}")));
         }
         next
+    }
+
+    /// Adds an obstacle if the server would no longer listen where its clients reach it: at one of these names and addresses.
+    pub(crate) fn require_listener_at(&mut self, hosts: &[String]) {
+        let is_reached =
+            |bound: &str| ["", "*", "0.0.0.0", "::"].contains(&bound) || hosts.iter().any(|it| it == bound);
+        let cuts_off = |change: &&SettingChange| match (change.name.as_str(), change.after.as_deref()) {
+            ("bind_address", Some(after)) => !after.split(',').map(str::trim).any(is_reached),
+            ("skip_networking", Some("ON")) | ("port", Some(_)) => true,
+            _ => false,
+        };
+        let cut = self.changes.iter().filter(cuts_off);
+        self.obstacles.extend(cut.map(|change| format!("no client would reach it after a change of {change}")));
     }
 
     fn compare_provider(&mut self, running: &BTreeMap<String, String>) {
@@ -218,6 +245,22 @@ mod tests {
             assert_eq!(String::from_iter(next.changes.iter().map(ToString::to_string)), expected, "{printed}");
             assert_eq!(next.changes_provider, name == provider);
             assert_eq!((next.obstacles.len(), next.unknown), (0, None));
+        }
+    }
+
+    #[test]
+    fn a_server_must_listen_where_it_is_reached() {
+        for (name, value, after, is_obstacle) in [
+            ("bind_address", "0.0.0.0", "127.0.0.1", true),
+            ("bind_address", "0.0.0.0", "10.0.0.2", true),
+            ("bind_address", "0.0.0.0", "127.0.0.1,10.0.0.1", false),
+            ("bind_address", "10.0.0.1", "*", false),
+            ("skip_networking", "OFF", "TRUE", true),
+            ("port", "3306", "3307", true),
+        ] {
+            let mut next = next(name, value, "CONFIG", &format!("value {name} {after}"));
+            next.require_listener_at(&["db1".to_owned(), "10.0.0.1".to_owned()]);
+            assert_eq!(!next.obstacles.is_empty(), is_obstacle, "{name} {after}");
         }
     }
 

@@ -96,7 +96,7 @@ async fn bound_values_and_variables_reach_the_chunks() -> Result<(), Error> {
     let update = |table: &str| format!("UPDATE {table} SET v = v + 1, {set}");
     for code in [1, 0] {
         // The second start must know the statement again.
-        let deploy = start(&sandbox, "stall_bound");
+        let deploy = Deploy::under(&config(&sandbox, MAX_STALL), &sandbox, "stall_bound", &["--accept=pass-over"]);
         let mut tool = deploy.session(&["SET @step = 10", "UPDATE t SET v = v + @step"]).await;
         tool.exec_drop(update("t"), values.to_vec()).await.unwrap();
         tool.exec_drop(update("u"), values.to_vec()).await.unwrap();

@@ -13,8 +13,9 @@ const FROM_START: &str = "server_started joined log_read verified caught_up admi
 /// The kinds of a node's events, without those that only report.
 fn milestones(events: &[Value], node: &str) -> String {
     let kinds = events.iter().filter(|event| event["node"] == node).filter_map(|event| event["kind"].as_str());
-    let only_reports =
-        |kind: &str| ["step_started", "output", "hint", "waiting"].contains(&kind) || kind.ends_with("_progress");
+    let only_reports = |kind: &str| {
+        ["step_started", "step_continues", "output", "hint", "waiting"].contains(&kind) || kind.ends_with("_progress")
+    };
     Vec::from_iter(kinds.filter(|kind| !only_reports(kind))).join(" ")
 }
 

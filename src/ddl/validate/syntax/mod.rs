@@ -8,7 +8,7 @@ mod definitions;
 use super::Scene;
 use crate::ddl::Refusal;
 use crate::ddl::ast::{Body, Class, Ident, Kind, Operation};
-use crate::ddl::knowledge::{Feature, features, reserved_since};
+use crate::ddl::knowledge::{Feature, features, is_reserved_in};
 use crate::reason_code::ReasonCode;
 use crate::sql::{Cursor, Span, TokenKind, tokens};
 
@@ -116,10 +116,7 @@ fn check_reserved_names<'a>(names: impl Iterator<Item = &'a Ident>, scene: &Scen
         let written = name.span.of(scene.text);
         // After a dot every word is a name.
         let dotted = scene.text.get(..name.span.start as usize).is_some_and(|before| before.trim_end().ends_with('.'));
-        if written == name.value
-            && !dotted
-            && reserved_since(written).is_some_and(|since| scene.profile.version >= since)
-        {
+        if written == name.value && !dotted && is_reserved_in(written, scene.profile.version) {
             let text =
                 format!("{} is a reserved word. In backquotes it is a name: `{written}`", written.to_uppercase());
             found.push(Refusal { code: ReasonCode::ReservedWord, ..Refusal::does_not_fit(name.span, text) });

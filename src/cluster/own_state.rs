@@ -1,0 +1,278 @@
+//! What a node has for itself, and Galera neither replicates nor keeps through a restart or an SST: its connections to sources
+//! outside the cluster, the events that it runs, and the rows of other engines than InnoDB.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::replication_links::{Link, STATUS, starts};
+use super::{ClusterError, Row, Session, quote_name, quote_text};
+use crate::sql::quote_account;
+use crate::verify::SYSTEM_DATABASES;
+
+/// How many tables with unreplicated rows are named.
+const MOST_TABLES: usize = 8;
+/// The list of engines needs the file of each table.
+const TABLES_WITHIN: Duration = Duration::from_secs(300);
+const FILTERS: [&str; 6] = [
+    "Replicate_Do_DB",
+    "Replicate_Ignore_DB",
+    "Replicate_Do_Table",
+    "Replicate_Ignore_Table",
+    "Replicate_Wild_Do_Table",
+    "Replicate_Wild_Ignore_Table",
+];
+
+/// The journal holds it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct OwnState {
+    pub(crate) connections: Vec<SourceConnection>,
+    pub(crate) gtid_slave_pos: String,
+    /// By their quoted names.
+    pub(crate) events: BTreeMap<String, EventState>,
+    pub(crate) scheduler_runs: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct SourceConnection {
+    link: Link,
+    /// The options of CHANGE MASTER that let it go on behind what it has applied.
+    position: String,
+    pub(crate) filters: String,
+    /// It was started with UNTIL, which a new start would lose.
+    pub(crate) has_end: bool,
+    /// Its relay log holds transactions that it has not applied.
+    has_backlog: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct EventState {
+    definer: String,
+    status: String,
+    altered: String,
+}
+
+impl SourceConnection {
+    fn of(row: &Row<'_>, link: Link) -> Result<Self, ClusterError> {
+        let (text, number) = (|column: &str| row.get::<String>(column), |column: &str| row.get::<u64>(column));
+        let (mode, file) = (text("Using_Gtid")?, text("Relay_Master_Log_File")?);
+        let mut position = format!(
+            "MASTER_HOST = {}, MASTER_PORT = {}, MASTER_DELAY = {}, MASTER_USE_GTID = {mode}",
+            quote_text(&text("Master_Host")?),
+            number("Master_Port")?,
+            number("SQL_Delay")?,
+        );
+        if mode == "No" && !file.is_empty() {
+            position += &format!(
+                ", MASTER_LOG_FILE = {}, MASTER_LOG_POS = {}",
+                quote_text(&file),
+                number("Exec_Master_Log_Pos")?
+            );
+        }
+        let filters =
+            FILTERS.iter().map(|column| Ok((column, text(column)?))).collect::<Result<Vec<_>, ClusterError>>()?;
+        let filters = filters.iter().filter(|(_, value)| !value.is_empty());
+        Ok(Self {
+            position,
+            filters: Vec::from_iter(filters.map(|(column, value)| format!("{column}={value}"))).join(" "),
+            has_end: text("Until_Condition")? != "None",
+            has_backlog: link.applied != format!("{}:{}", text("Master_Log_File")?, number("Read_Master_Log_Pos")?),
+            link,
+        })
+    }
+
+    /// Its name in a sentence.
+    pub(crate) fn label(&self) -> String {
+        match self.link.connection.as_str() {
+            "" => format!("replication from {}", self.link.source),
+            name => format!("replication `{name}` from {}", self.link.source),
+        }
+    }
+
+    /// Whether its I/O thread and its SQL thread run.
+    pub(crate) const fn threads(&self) -> [bool; 2] {
+        [self.link.reads, self.link.applies]
+    }
+
+    pub(crate) fn is_stopped(&self) -> bool {
+        self.threads().contains(&false)
+    }
+
+    /// Whether its relay log has transactions that nobody is about to apply.
+    pub(crate) const fn keeps_relay_log(&self) -> bool {
+        self.has_backlog && !self.link.applies
+    }
+
+    pub(crate) fn has_source_of(&self, other: &Self) -> bool {
+        self.link.source == other.link.source
+    }
+
+    /// The statement that starts or stops these of its threads. `None` for no thread.
+    pub(crate) fn switch_sql(&self, verb: &str, threads: [bool; 2]) -> Option<String> {
+        let which = match threads {
+            [false, false] => return None,
+            [true, false] => " IO_THREAD",
+            [false, true] => " SQL_THREAD",
+            [true, true] => "",
+        };
+        Some(format!("{verb} SLAVE {}{which}", quote_text(&self.link.connection)))
+    }
+
+    /// The statement that makes it again. The server takes its login from the `master.info` that it finds.
+    pub(crate) fn change_master_sql(&self) -> String {
+        format!("CHANGE MASTER {} TO {}", quote_text(&self.link.connection), self.position)
+    }
+}
+
+impl EventState {
+    pub(crate) fn runs(&self) -> bool {
+        self.status == "ENABLED"
+    }
+
+    /// The statement that gives the event `name` this status. It names the definer, who would otherwise become its sender.
+    fn alter_sql(&self, name: &str, status: &str) -> String {
+        let clause = match status {
+            "ENABLED" => "ENABLE",
+            "DISABLED" => "DISABLE",
+            _ => "DISABLE ON SLAVE",
+        };
+        format!("ALTER DEFINER = {} EVENT {name} {clause}", quote_account(&self.definer))
+    }
+}
+
+/// What becomes of an event whose status on a restarted node is not right.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum EventRepair {
+    /// This statement mends it on that node alone.
+    Alter(String),
+    /// The node has run it, somebody has changed it since, and no node runs it now.
+    RunsNowhere,
+}
+
+impl OwnState {
+    pub(crate) async fn read(session: &mut Session) -> Result<Self, ClusterError> {
+        const OTHERS: &str = "SELECT @@GLOBAL.gtid_slave_pos, @@GLOBAL.event_scheduler = 'ON'; \
+            SELECT db, name, definer, status, CAST(UNIX_TIMESTAMP(modified) AS CHAR) FROM mysql.event";
+        let (node, starts, mut state) = (session.node().to_owned(), starts(session).await?, Self::default());
+        for row in session.query(STATUS).await?.iter() {
+            state.connections.push(SourceConnection::of(&row, Link::of(&row, &node, starts)?)?);
+        }
+        let [globals, events] = session.query_sets(OTHERS).await?;
+        for row in globals.iter() {
+            (state.gtid_slave_pos, state.scheduler_runs) = (row.get(0)?, row.get(1)?);
+        }
+        for row in events.iter() {
+            let name = format!("{}.{}", quote_name(&row.get::<String>(0)?), quote_name(&row.get::<String>(1)?));
+            state.events.insert(name, EventState { definer: row.get(2)?, status: row.get(3)?, altered: row.get(4)? });
+        }
+        Ok(state)
+    }
+
+    /// Its connection with the name of `other`.
+    pub(crate) fn connection_like(&self, other: &SourceConnection) -> Option<&SourceConnection> {
+        self.connections.iter().find(|own| own.link.connection == other.link.connection)
+    }
+}
+
+/// The states of the nodes that answer, by their names.
+pub(crate) type OwnStates = BTreeMap<String, OwnState>;
+
+/// A clause on another node than `node` that has begun to replicate between `then` and `now`, as in a failover.
+pub(crate) fn takeover(node: &str, then: &OwnStates, now: &OwnStates) -> Option<String> {
+    let links = |states: &OwnStates| {
+        Vec::from_iter(states.values().flat_map(|state| &state.connections).map(|it| it.link.clone()))
+    };
+    let (then, now) = (links(then), links(now));
+    let begun = now.iter().find(|link| link.node != node && link.has_begun_since(&then))?;
+    Some(format!("{} has been set to replicate from {}", begun.node, begun.source))
+}
+
+/// What gives the events of `node` the status that they had `then`. One that somebody has changed on another node since stays as it
+/// is, unless it would run twice.
+pub(crate) fn event_repairs<'s>(node: &str, then: &OwnStates, now: &'s OwnStates) -> Vec<(&'s str, EventRepair)> {
+    let others = || now.iter().filter(|(other, _)| *other != node);
+    let repair = |(name, event): (&'s String, &EventState)| {
+        let is_untouched = others()
+            .all(|(other, state)| then.get(other).is_none_or(|then| then.events.get(name) == state.events.get(name)));
+        let runs_elsewhere = others().any(|(_, state)| state.events.get(name).is_some_and(EventState::runs));
+        let repair = match then.get(node)?.events.get(name) {
+            Some(before) if is_untouched && before.status == event.status => return None,
+            Some(before) if is_untouched => EventRepair::Alter(event.alter_sql(name, &before.status)),
+            _ if event.runs() && runs_elsewhere => EventRepair::Alter(event.alter_sql(name, "")),
+            Some(before) if before.runs() && !event.runs() && !runs_elsewhere => EventRepair::RunsNowhere,
+            _ => return None,
+        };
+        Some((name.as_str(), repair))
+    };
+    now.get(node).into_iter().flat_map(|own| &own.events).filter_map(repair).collect()
+}
+
+/// The first tables whose rows only this node holds, each with its engine. An SST replaces them.
+pub(crate) async fn unreplicated_tables(session: &mut Session) -> Result<Vec<String>, ClusterError> {
+    let sql = format!(
+        "SELECT table_schema, table_name, engine FROM information_schema.tables WHERE table_schema NOT IN ({}) AND engine IN ('MyISAM', \
+         'Aria', 'CSV', 'ARCHIVE', 'ROCKSDB', 'Mroonga') AND NOT EXISTS (SELECT 1 FROM information_schema.global_variables WHERE \
+         variable_name = 'WSREP_MODE' AND FIND_IN_SET(CONCAT('REPLICATE_', UPPER(engine)), variable_value)) ORDER BY 1, 2",
+        SYSTEM_DATABASES.map(quote_text).join(", ")
+    );
+    let mut found = Vec::new();
+    for row in session.ask(&sql, TABLES_WITHIN).await?.iter() {
+        let (database, table, engine): (String, String, String) = (row.get(0)?, row.get(1)?, row.get(2)?);
+        let look = format!("SELECT 1 FROM {}.{} LIMIT 1", quote_name(&database), quote_name(&table));
+        // A table that cannot be read may have rows.
+        if session.query(&look).await.is_ok_and(|rows| rows.is_empty()) {
+            continue;
+        }
+        if found.len() == MOST_TABLES {
+            found.push("more tables".to_owned());
+            break;
+        }
+        found.push(format!("{database}.{table} ({engine})"));
+    }
+    Ok(found)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// One letter for the status of the event on each of three nodes; `-` where it does not exist.
+    fn states(statuses: &str) -> OwnStates {
+        let of_node = |(letter, node): (char, &str)| {
+            let status = match letter {
+                'E' => "ENABLED",
+                'D' => "DISABLED",
+                _ => "SLAVESIDE_DISABLED",
+            };
+            let event = EventState { definer: "app@%".into(), status: status.into(), altered: "1".into() };
+            let events = (letter != '-').then(|| ("e".to_owned(), event)).into_iter().collect();
+            (node.to_owned(), OwnState { events, ..OwnState::default() })
+        };
+        statuses.chars().zip(["n1", "n2", "n3"]).map(of_node).collect()
+    }
+
+    #[test]
+    fn an_event_runs_where_it_ran_unless_somebody_has_moved_it() {
+        for (then, now, expected) in [
+            ("ESS", "ESS", ""),
+            ("ESS", "SSS", "ENABLE"),
+            ("SES", "EES", "DISABLE ON SLAVE"),
+            ("DSS", "SSS", "DISABLE"),
+            ("EES", "SES", "ENABLE"),
+            ("ESS", "SES", ""),
+            ("ESS", "EES", "DISABLE ON SLAVE"),
+            ("---", "EES", "DISABLE ON SLAVE"),
+            ("ESS", "SDS", "nowhere"),
+            ("ESS", "---", ""),
+        ] {
+            let after = states(now);
+            let said = |(_, repair)| match repair {
+                EventRepair::Alter(sql) => sql.replace("ALTER DEFINER = `app`@`%` EVENT e ", ""),
+                EventRepair::RunsNowhere => "nowhere".to_owned(),
+            };
+            let found = String::from_iter(event_repairs("n1", &states(then), &after).into_iter().map(said));
+            assert_eq!(found, expected, "{then} {now}");
+        }
+    }
+}
