@@ -13,7 +13,7 @@ use super::timers::{
 use super::{ProviderVersion, known_bugs, next_series, packages, quorum as votes, removed_options};
 use crate::consent::Risk;
 use crate::plan::check::{Verdict, faults, osu_method_findings, sentences};
-use crate::plan::facts::{NodeFacts, NodeObservation, format_node_groups, nodes_by, seen_node, seen_nodes};
+use crate::plan::facts::{NodeFacts, NodeObservation, format_node_groups, nodes_by, seen_node};
 use crate::run::Direction;
 
 /// All checks, in the order in which a person reads them.

@@ -73,6 +73,9 @@ const fn v(major: u16, minor: u16, patch: u16) -> ServerVersion {
     ServerVersion::new(major, minor, patch)
 }
 
+/// The maintenance releases of that month.
+const NOVEMBER_2026: &[ServerVersion] = &[v(10, 11, 20), v(11, 4, 14), v(11, 8, 10), v(12, 3, 4)];
+
 const fn bug(id: &'static str, text: &'static str, fixed_in: &'static [ServerVersion]) -> Bug {
     regression(&[], id, text, fixed_in)
 }
@@ -244,6 +247,23 @@ pub const BUGS: &[Bug] = &[
         "MDEV-29375",
         "Nodes crash while Galera 3 and Galera 4 stand side by side.",
         &[v(10, 4, 27), v(10, 5, 18), v(10, 6, 11)],
+    ),
+    bug("MDEV-40929", "CREATE TABLE .. SELECT makes a partitioned table on one node only.", NOVEMBER_2026),
+    bug(
+        "MDEV-41012",
+        "A foreign key of the type UUID, INET4 or INET6 can hang a node with several appliers.",
+        NOVEMBER_2026,
+    ),
+    bug(
+        "MDEV-41028",
+        "A foreign key on a CHAR with characters of several bytes can hang a node with several appliers.",
+        NOVEMBER_2026,
+    ),
+    bug("MDEV-41075", "Concurrent DDL can crash a node that uses GTIDs.", NOVEMBER_2026),
+    bug(
+        "MDEV-41666",
+        "A cascaded SET NULL on the base of a virtual column can corrupt an index over several virtual columns, or crash the server.",
+        NOVEMBER_2026,
     ),
     provider_bug(
         "MDEV-31517",

@@ -15,6 +15,7 @@ mod connections;
 mod files;
 mod guards;
 mod keep_dropped;
+mod parent_keys;
 pub(crate) mod platform;
 mod preflight;
 mod programs;

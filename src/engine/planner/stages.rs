@@ -11,8 +11,8 @@ use super::rehearse::{Rehearsed, rehearse};
 use super::stand_in::leave_checks_to_run;
 use super::tables::KnownTables;
 use super::{
-    Choices, Request, absent, basis, client_traps, connections, guards, keep_dropped, preflight, recent_queries,
-    row_checks, row_count, syntax, tables, unreadable, unreplicated, virtual_index, writer,
+    Choices, Request, absent, basis, client_traps, connections, guards, keep_dropped, parent_keys, preflight,
+    recent_queries, row_checks, row_count, syntax, tables, unreadable, unreplicated, virtual_index, writer,
 };
 use crate::cluster::facts::written::written_among;
 use crate::cluster::{ClusterError, Connector, Node, Session, quote_name};
@@ -451,6 +451,9 @@ impl<'a> Planning<'a> {
         findings.extend(tenants::differences(plan, &tables.definitions));
         findings.extend(writer::findings(connector, settings, plan, self.choices.aside).await);
         findings.extend(Box::pin(client_traps::lost_insert_id(connector, settings, tables, plan)).await);
+        findings.extend(
+            Box::pin(parent_keys::finding(connector, self.quietest, &self.cluster.nodes, &tables.catalog, plan)).await,
+        );
         findings.extend(client_traps::lost_row_orders(plan));
         findings.extend(client_traps::stale_column_names(settings, tables));
         // A node that is not ready explains this error, and has a finding of its own.

@@ -29,8 +29,8 @@ use crate::plan::estimate::work::copied_partitions;
 use crate::plan::facts::TableName;
 use crate::plan::rewrite::constant_functions::ConstantFunctions;
 use crate::plan::rewrite::create_select::{
-    may_insert_rows, refuse_ignore_or_replace, refuse_inexact_inheritance, refuse_unprinted_attributes,
-    split_create_and_insert,
+    may_insert_rows, refuse_ignore_or_replace, refuse_inexact_inheritance, refuse_partitioned,
+    refuse_unprinted_attributes, split_create_and_insert,
 };
 use crate::plan::row_checks::round_trip::altered_values;
 use crate::plan::watch::wanted::Purpose;
@@ -433,6 +433,7 @@ impl<'c> StatementAnalyzer<'c> {
         let stays_here = stays_here
             .or_else(|| why_timestamp_may_differ(tree, &applied, &self.profile.with_statement_variables(tree, text)));
         let stays_here = stays_here.or_else(|| refuse_unprinted_attributes(tree, self.local.has_own_stopwords(tree)));
+        let stays_here = stays_here.or_else(|| refuse_partitioned(tree, self.profile.version));
         let stays_here = stays_here.or_else(|| refuse_ignore_or_replace(tree, text, dialect)).or_else(|| {
             let read = super::named_objects::select_source_tables(tree, text, database, dialect)?;
             let sources = read.iter().filter_map(|name| self.catalog.table(Some(&name.database), &name.table).table());

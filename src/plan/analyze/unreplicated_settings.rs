@@ -206,6 +206,7 @@ mod tests {
             ("SET innodb_ft_enable_stopword = 0; CREATE TABLE t (a TEXT, FULLTEXT (a)) SELECT 'x' a", true),
             ("SET innodb_ft_enable_stopword = 0; CREATE TABLE t (a TEXT) SELECT 'x' a", false),
             ("CREATE TABLE t (p POINT REF_SYSTEM_ID=4326) SELECT 1 a", true),
+            ("CREATE TABLE t (a INT PRIMARY KEY) PARTITION BY HASH (a) PARTITIONS 2 SELECT 1 a", true),
             ("CREATE TABLE t (a TIMESTAMP NOT NULL); SET explicit_defaults_for_timestamp = 0; OPTIMIZE TABLE t", true),
             ("SET old_alter_table = 1; CREATE INDEX i ON t (a)", true),
             ("SET system_versioning_alter_history = KEEP; ALTER TABLE t ADD a INT", false),

@@ -1,11 +1,12 @@
 //! CREATE TABLE .. SELECT. Galera sends it as one write set, whatever its size, so it becomes an empty table and an INSERT.
 
 use crate::ddl::ast::{Body, CreateSource, CreateTable, KeyType, Statement};
+use crate::ddl::knowledge::bug_of;
 use crate::ddl::model::{BaseType, Column, ColumnDefault, Table, same_name};
 use crate::ddl::rewrite::safe_conversions::may_be_misprinted;
 use crate::ddl::{DeterministicRewrite, Reason};
 use crate::reason_code::ReasonCode;
-use crate::sql::{Dialect, Span, Token, find_outside, tokens};
+use crate::sql::{Dialect, ServerVersion, Span, Token, find_outside, tokens};
 
 /// The definition and the query of a CREATE TABLE .. SELECT.
 fn definition_and_query(tree: &Statement) -> Option<(&CreateTable, Span)> {
@@ -93,6 +94,18 @@ pub(crate) fn refuse_unprinted_attributes(tree: &Statement, has_own_stopwords: b
     };
     let text = format!(
         "CREATE TABLE .. SELECT does not replicate {what}. Create the table first, and fill it by INSERT .. SELECT."
+    );
+    Some(Reason::new(ReasonCode::RowsDiffer, text))
+}
+
+/// Refuses a CREATE TABLE .. SELECT of a partitioned table, which such a server makes on one node only.
+pub(crate) fn refuse_partitioned(tree: &Statement, version: ServerVersion) -> Option<Reason> {
+    let bug = bug_of("MDEV-40929").filter(|bug| bug.is_in(version))?;
+    definition_and_query(tree)?.0.partition_by.as_ref()?;
+    let text = format!(
+        "This server does not replicate CREATE TABLE .. SELECT of a partitioned table ({}). Create the table first, and fill it by \
+         INSERT .. SELECT.",
+        bug.id
     );
     Some(Reason::new(ReasonCode::RowsDiffer, text))
 }

@@ -9,6 +9,7 @@ mod keep_old;
 mod keyless;
 mod large;
 mod late_indexes;
+mod parent_keys;
 mod readers;
 mod shop;
 mod surroundings;
@@ -51,6 +52,7 @@ pub fn tests() -> Vec<Test> {
         keyless::tests(),
         large::tests(),
         late_indexes::tests(),
+        parent_keys::tests(),
         readers::tests(),
         surroundings::tests(),
     ]
