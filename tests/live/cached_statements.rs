@@ -41,7 +41,10 @@ const TABLES: &str = "CREATE TABLE t (id INT PRIMARY KEY, n INT NOT NULL); INSER
       UPDATE t SET n = n + 1 WHERE id = 1; DO GET_LOCK('gate', 170), RELEASE_LOCK('gate');
     END FOR";
 const WIDEN: &str = "ALTER TABLE t MODIFY n BIGINT NOT NULL";
-/// The table is so small that only NOT NULL makes the plan take a replay beside its trigger. The DROP is a place to hold the run.
+/// A replay would fire an UPDATE trigger again, so it needs a table with another trigger.
+const WITHOUT_AUDIT: &str =
+    "; DROP TRIGGER audited; CREATE TRIGGER tidy BEFORE INSERT ON t FOR EACH ROW SET NEW.id = ABS(NEW.id)";
+/// The table is so small that only NOT NULL makes the plan take a replay. The DROP is a place to hold the run.
 const MOVE: &str =
     "ALTER TABLE t ADD cents INT; UPDATE t SET cents = n * 100; DROP TABLE u; ALTER TABLE t MODIFY cents INT NOT NULL";
 
@@ -127,11 +130,14 @@ async fn a_prepared_statement_is_watched() -> Outcome {
 async fn a_running_procedure_passes_no_watch_and_no_mirror() -> Outcome {
     let sandbox = shared().await;
     let config = quick_config(&sandbox);
-    for (options, sql) in [(&["--method", "shadow-table"][..], WIDEN), (&[], MOVE)] {
+    // With its UPDATE trigger the table gets a fence, and the run is held once, before that.
+    for (options, sql, more) in
+        [(&["--method", "shadow-table"][..], WIDEN, ""), (&[], MOVE, WITHOUT_AUDIT), (&[], MOVE, "")]
+    {
         loaded(
             &sandbox,
             "cs_call",
-            &format!("{TABLES}; CREATE TABLE u (id INT PRIMARY KEY); INSERT INTO u VALUES (1)"),
+            &format!("{TABLES}{more}; CREATE TABLE u (id INT PRIMARY KEY); INSERT INTO u VALUES (1)"),
         )
         .await;
         let call = Call::begin(&sandbox, "cs_call").await;
@@ -266,6 +272,7 @@ async fn a_stopped_run_and_a_kept_table_get_safe_triggers() -> Outcome {
     assert_eq!(unsafe_tables(&sandbox), "[]");
     schema(&sandbox, &["purge", "--yes", "cs_old.t"]).expect_code(0);
 
+    sandbox.nodes()[0].execute_in("cs_old", &WITHOUT_AUDIT[1..]).await?;
     let run = held(config.path(), "cs_old", &[], MOVE);
     run.signal(Signal::SIGKILL);
     run.end();

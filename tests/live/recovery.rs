@@ -40,7 +40,7 @@ async fn the_record_says_what_stays_and_the_file_goes_on() -> Result<(), Error> 
     let sandbox = shared().await;
     shop(&sandbox, "shop").await?;
     let file = |amount: u32, last: &str| format!("ALTER TABLE a ADD m INT;\nUPDATE a SET n = n + {amount};\n{last};\n");
-    let folder = Folder::of(&[("V1__a.sql", &file(100, DUPLICATE))]);
+    let folder = Folder::of(&[("1_a.sql", &file(100, DUPLICATE))]);
     folder.apply(&sandbox, &[ALL_NEW]).expect_code(6);
     schema(&sandbox, &["status", "--follow", "--exit-code"]).expect_code(6);
     assert_says(&schema(&sandbox, &["abort", "--yes"]).expect_code(0), &["Statements: 1 to 2 applied; 3 not run."]);
@@ -62,9 +62,9 @@ async fn the_record_says_what_stays_and_the_file_goes_on() -> Result<(), Error> 
     );
 
     let mended = "INSERT INTO a (id, n) VALUES (2, 0)";
-    folder.write(("V1__a.sql", &file(7, mended)));
+    folder.write(("1_a.sql", &file(7, mended)));
     assert_says(&folder.apply(&sandbox, &[]).expect_code(3), &["Statement 2 (line 2) is not the one that has run"]);
-    folder.write(("V1__a.sql", &file(100, mended)));
+    folder.write(("1_a.sql", &file(100, mended)));
     let skip = accepting(&folder.apply(&sandbox, &[]).expect_code(3), "pass-over");
     assert_says(&folder.apply(&sandbox, &[&skip]).expect_code(0), &["goes on at statement 3 (line 3)"]);
     assert_eq!(value(&sandbox, "select group_concat(n order by id) from shop.a").await?, "100,0");
@@ -100,7 +100,7 @@ async fn a_file_is_broken_at_each_statement_and_mended() -> Result<(), Error> {
                 statements.insert(broken, DUPLICATE);
             }
             let text = statements.join(";\n");
-            let path = folder.write((if by_name { "named.sql" } else { "V1__ten.sql" }, &text));
+            let path = folder.write((if by_name { "named.sql" } else { "1_ten.sql" }, &text));
             // No client writes between an aborted run and the next.
             let given = if by_name { &path } else { folder.path() };
             let ran = in_shop(&sandbox, &["apply", ALL_NEW, "--accept=copied-meanwhile,pass-over", given]);

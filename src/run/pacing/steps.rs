@@ -95,6 +95,10 @@ impl PacedStep {
         holds.extend(swaps.then_some(Hold::Swap));
         holds.extend(statements.iter().any(|one| takes_data_away(one)).then_some(Hold::DataLoss));
         holds.extend((first..=last).flat_map(|pass| plan.needs_of(pass)).any(|it| it.drains).then_some(Hold::Node));
+        // A fence that rejects only some writes leaves the later checkpoints in force. The run was held before the first.
+        if first.checked_sub(1).is_some_and(|earlier| last_fenced_pass(plan, earlier) >= Some(first)) {
+            holds.clear();
+        }
         Self {
             name: statement_range_label(&statements),
             holds,
