@@ -119,7 +119,8 @@ async fn a_finished_run_keeps_no_value() -> Result<(), Error> {
 
     // The corrected file goes on after the statements that have run.
     folder.write(("V1__names.sql", &text(" 3")));
-    folder.apply(&sandbox, &["--yes"]).expect_code(0);
+    folder.apply(&sandbox, &["--yes"]).expect_code(3);
+    folder.apply(&sandbox, &["--yes", "--accept=pass-over"]).expect_code(0);
     assert_eq!(value(&sandbox, "select sum(n) from shop.person").await?, "1");
     let (journal, reports) = (journal(&sandbox).await, reports(&sandbox).await?);
     assert!(reports.contains("DEFAULT 'new'") && reports.contains("name <> '***'"), "{reports}");

@@ -52,7 +52,7 @@ async fn a_service_goes_on_after_a_refusal() -> Result<(), Error> {
         .await?;
     let sql =
         "alter table t add new int default 0; update t set new = new + old; do sleep(1.5); alter table t drop old";
-    for (options, codes) in [(&[][..], &[1, 1][..]), (&["--yes"], &[0])] {
+    for (options, codes) in [(&[][..], &[1, 1][..]), (&["--yes", "--accept=pass-over"], &[0])] {
         let mut service = program();
         service.arg("--config").arg(config(&sandbox, "10s")).args(["migrate", "--listen", "127.0.0.1:0"]).args(options);
         let mut service = service.stderr(Stdio::piped()).spawn().unwrap();

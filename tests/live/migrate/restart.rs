@@ -67,14 +67,14 @@ async fn one_question_lists_the_row_changes() -> Result<(), Error> {
     let again = format!("--accept=run-again@{}", listed_id(&asked, "update item").unwrap());
     let answers = ["--yes", &again, &accepting(&asked, "pass-over")];
     start(&sandbox, &answers, &tool).expect_code(1);
-    assert_eq!(value(&sandbox, rows).await?, "500,600,7 2");
+    assert_eq!(value(&sandbox, rows).await?, "500,600,700 2");
 
     // The answers are still on the command line, and do not run the change a third time.
     by_hand("update item set code = id").await?;
     let asked = start(&sandbox, &answers, &tool).expect_code(1);
     assert!(listed_id(&asked, "insert into item").is_none(), "{}", asked.stderr);
     start(&sandbox, &["--yes", &accepting(&asked, "pass-over")], &tool).expect_code(0);
-    assert_eq!(value(&sandbox, rows).await?, "500,600,7 2");
+    assert_eq!(value(&sandbox, rows).await?, "500,600,700 2");
     Ok(())
 }
 

@@ -37,10 +37,8 @@ leniencies! {
     LongFence "long-fence",
     /// `no-rollback`, where the case has one of the documented obstacles to a trial.
     NoTrial "no-trial",
-    /// Whether the rows still have a change, after a signal or on a table that is too large for a checksum.
-    NoChecksum "no-checksum",
-    /// The same because the checksum differs, after the client or `resume` has written.
-    OtherChecksum "other-checksum",
+    /// A second start of `migrate` asks about the row changes that an earlier one has completed.
+    CompletedRows "completed-rows",
     /// Under `migrate`, a question whose `Next:` adds the answer.
     AdvisedAnswer "advised-answer",
 

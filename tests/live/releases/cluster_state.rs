@@ -98,6 +98,10 @@ pub async fn drains(sandbox: &Sandbox) -> String {
     commands
 }
 
+/// The loaded tables are younger than the recorded run. On its own cluster they were not, and `resume` would take that for a restore.
+const AS_IF_JUST_STOPPED: &str = "UPDATE galera_schema.run LEFT JOIN galera_schema.journal ON journal.run = run.id \
+    SET run.started = UTC_TIMESTAMP(6), journal.at = UTC_TIMESTAMP(6) WHERE run.state IN ('running', 'stopped')";
+
 /// Puts what `folder` has into a cluster without databases.
 pub async fn load(sandbox: &Sandbox, names: &Placeholders, release: Release, folder: &str) {
     let read = |name: &str| std::fs::read_to_string(release.file(&format!("{folder}/{name}"))).ok();
@@ -109,6 +113,9 @@ pub async fn load(sandbox: &Sandbox, names: &Placeholders, release: Release, fol
         own = read(&format!("{}.sql", node.name())).unwrap_or(own);
         let (tables, globals) = own.split_at(own.find("SET GLOBAL").unwrap_or(own.len()));
         feed(node, &format!("SET sql_log_bin = 0, wsrep_on = OFF;\n{journal}{tables}SET wsrep_on = ON;\n{globals}"));
+    }
+    if journal.contains("CREATE TABLE `run`") {
+        sandbox.nodes()[0].execute(AS_IF_JUST_STOPPED).await.unwrap();
     }
     for command in read("haproxy.txt").unwrap_or_default().lines() {
         assert_eq!(sandbox.haproxy().unwrap().ask(command).await.unwrap().trim(), "", "{command}");

@@ -1,18 +1,15 @@
 //! Were the commands of a followed case right to end as they did? This looks at no server.
 
-use super::operator::{Attempt, Story};
+use super::operator::{Attempt, COMMIT_UNKNOWN, Story};
 use crate::referee::case::Case;
 use crate::referee::judge::{Outcome, is_refusal, lines_before};
 use crate::referee::leniency::{Leniency, Used};
 
 /// What `resume` says if clients have written past a fence, and the backfill cannot be replayed.
 const WRITTEN_PAST_FENCE: &str = "schema resume --accept copied-meanwhile";
-/// What a second start of `migrate` asks if the first one has ended during a statement of the tool's own. Only a person can answer.
-const COMMIT_UNKNOWN: &str = "it is unknown whether it was committed";
+
 /// Why `migrate` asks about a source although nobody may have written it.
 const TOO_LARGE_TO_CHECK: &str = "That cannot be checked, because its table has over";
-/// Why a second start asks about the rows although nobody may have written them.
-const NO_CHECKSUM: &str = "has left no checksum";
 
 /// How the commands have ended.
 pub enum End {
@@ -107,11 +104,7 @@ impl Ending<'_> {
             return Some(Vec::new());
         }
         if attempt.answer_on_rows().is_some() {
-            let was_resumed = self.story.attempts[..at].iter().any(|earlier| earlier.is("resume"));
-            return match attempt.says(NO_CHECKSUM) {
-                true => (self.after_fault() || self.seems_large()).then(|| vec![Leniency::NoChecksum]),
-                false => (has_writes || was_resumed).then(|| vec![Leniency::OtherChecksum]),
-            };
+            return (at > 0).then(|| vec![Leniency::CompletedRows]);
         }
         if attempt.asks_about_values() || attempt.leaves_question_to_tool() {
             return if has_writes { self.cause_of_other_values(attempt).map(|it| vec![it]) } else { None };

@@ -26,9 +26,16 @@ const DONE: Step = ("migrate", 0, "");
 const VALUES: Step = ("apply", 6, "schema resume --accept recompute-values");
 const RECOMPUTED: Step = ("resume --accept recompute-values@0123abcd", 0, "");
 const TOOLS_VALUES: Step = ("migrate", 1, "start the tool again with `--accept recompute-values@0123abcd`");
-const NO_CHECKSUM: Step =
-    ("migrate", 1, "has left no checksum. If the rows still have it `--accept pass-over@0123abcd`");
-const OTHER_CHECKSUM: Step = ("migrate", 1, "If the rows still have it `--accept pass-over@0123abcd`");
+const COMPLETED: Step = (
+    "migrate",
+    1,
+    "An earlier start has completed these changes, and the tool sends them again. `--accept pass-over@0123abcd`",
+);
+const RESTORED: Step = (
+    "migrate",
+    1,
+    "An earlier start has completed these changes, and a table was made anew. `--accept pass-over@0123abcd`",
+);
 const FENCE: Step = ("apply", 3, "add `--accept writes-rejected`.");
 const NO_TRIAL: Step = ("apply", 3, "add `--accept no-rollback@0123abcd`.");
 const BOTH: Step = ("apply", 3, "add `--accept no-rollback@0123abcd,writes-rejected@0123abcd`.");
@@ -162,10 +169,10 @@ fn scenes(leniency: Leniency) -> (Passed, Vec<Passed>) {
             ends("-- may ask: no-rollback", &[NO_TRIAL, DONE]),
             vec![ends("", &[NO_TRIAL, DONE]), ends_alone("-- may ask: no-rollback", &[BOTH, DONE])],
         ),
-        Leniency::NoChecksum => (ends("", &[KILLED, NO_CHECKSUM, DONE]), vec![ends("", &[FENCE, NO_CHECKSUM, DONE])]),
-        Leniency::OtherChecksum => {
-            (ends("", &[KILLED, OTHER_CHECKSUM, DONE]), vec![ends_alone("", &[KILLED, OTHER_CHECKSUM, DONE])])
-        }
+        Leniency::CompletedRows => (
+            ends("", &[KILLED, COMPLETED, DONE]),
+            vec![ends("", &[COMPLETED, DONE]), ends("", &[KILLED, RESTORED, DONE])],
+        ),
         Leniency::AdvisedAnswer => {
             (ends("", &[CONDITION, ("migrate --accept new-column-unused", 0, "")]), vec![ends("", &[CONDITION, DONE])])
         }
