@@ -331,11 +331,15 @@ async fn a_named_file_that_has_run_is_named() -> Result<(), Error> {
 async fn an_aborted_run_records_what_stays() -> Result<(), Error> {
     let sandbox = shared().await;
     database(&sandbox, "shop").await;
-    let fails = ("V3__fails.sql", "UPDATE coupon SET credit = credit + 1; INSERT INTO coupon VALUES (1, 0);");
+    let fails = (
+        "V3__fails.sql",
+        "UPDATE coupon SET credit = credit + 1; CREATE VIEW v AS SELECT 1; INSERT INTO coupon VALUES (1, 0);",
+    );
     let folder = Folder::of(&[COUPONS, BONUS, fails, DOUBLE]);
     folder.apply(&sandbox, &[]).expect_code(6);
     schema(&sandbox, &["abort", "--yes"]).expect_code(0);
-    assert_says(&folder.apply(&sandbox, &[]).expect_code(5), &["goes on at statement 2", "V3__fails.sql"]);
+    let again = folder.apply(&sandbox, &["--accept=pass-over"]).expect_code(5);
+    assert_says(&again, &["goes on at statement 3", "V3__fails.sql"]);
     folder.apply(&sandbox, &["--baseline", fails.0]).expect_code(0);
     assert_eq!(credit(&sandbox).await?, "222");
     Ok(())

@@ -193,7 +193,7 @@ async fn a_finished_command_of_migrate_keeps_no_value() -> Result<(), Error> {
     schema(&sandbox, &[&["migrate"], &tool[..]].concat()).expect_code(1);
     let chunked = "select count(*) from galera_schema.run where title like 'UPDATE%' and plan like '%***%'";
     assert_ne!(value(&sandbox, chunked).await?, "0");
-    schema(&sandbox, &[&["migrate", "--yes"], &tool[..]].concat()).expect_code(0);
+    schema(&sandbox, &[&["migrate", "--yes", "--accept=pass-over"], &tool[..]].concat()).expect_code(0);
     assert_eq!(value(&sandbox, "select max(n) from shop.t").await?, "1");
     assert_lacks_secret(&(journal(&sandbox).await + &reports(&sandbox).await?));
     Ok(())

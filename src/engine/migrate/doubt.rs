@@ -20,7 +20,7 @@ fn explain_doubt(doubt: Doubt) -> &'static str {
             "An earlier start has run this same statement. The tool may have noted that step as done, and mean a new one."
         }
         Doubt::Diverged => {
-            "An earlier start has completed these changes, but the tool now sends other statements before them."
+            "An earlier start has completed these changes. The tool may mean them again, or new ones with the same text."
         }
         Doubt::OtherCommand => "A command with other arguments has completed these changes, and did not finish.",
         Doubt::SchemaChanged => {

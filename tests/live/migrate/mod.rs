@@ -310,9 +310,11 @@ async fn a_tool_that_has_lost_its_node_is_started_again() -> Result<(), Error> {
     node.execute("KILL USER app").await.unwrap();
     said.extend(lines.map(|line| format!("\n{}", line.unwrap())));
     assert!(!first.wait().unwrap().success() && said.contains("Next: schema"), "{said}");
-    // Only the fill has written the new column, so the second start has nothing to ask.
+    // Only the fill has written the new column, so the second start asks about nothing but that fill.
     node.execute("update lost.t set src = 7 where id = 1").await?;
-    follow_next(&said).expect_code(0);
+    let skip = crate::repetitions::accepting(&follow_next(&said).expect_code(1), "pass-over");
+    ran(migrate(&sandbox, &["--yes", "--accept", "data-loss", &skip], &script(&sandbox, "lost", history)))
+        .expect_code(0);
     assert_eq!(node.value("select dst from lost.t where id = 1").await?.as_deref(), Some("14"));
     Ok(())
 }

@@ -71,7 +71,8 @@ async fn a_tool_that_has_not_gone_on_is_started_again() -> Result<(), Error> {
     let client = format!("mariadb --defaults-file={} -P$MYSQL_TCP_PORT caught_last", sandbox.app_cnf().display());
     std::fs::write(&script, format!("{client} -e 'UPDATE t SET v = v + 1; {DROP}'; exit 0")).unwrap();
     let ended = ran(through(&config(&sandbox, "10s"), &[], Command::new("/bin/sh").arg(script))).expect_code(7);
-    follow_next(&ended.stderr).expect_code(0);
+    let asked = follow_next(&ended.stderr).expect_code(7);
+    follow_next(&asked.stderr).expect_code(0);
     assert_eq!(columns(&sandbox, "caught_last", "t").await?, "id*,v");
     assert_eq!(value(&sandbox, "SELECT v FROM caught_last.t").await?, "1");
     Ok(())

@@ -201,8 +201,10 @@ async fn a_value_in_a_row_that_the_fill_leaves_out_is_a_clients() -> Result<(), 
 async fn a_trigger_fires_once_for_each_filled_null() -> Result<(), Error> {
     const COUNTS: &str = "CREATE TRIGGER counts BEFORE UPDATE ON t FOR EACH ROW SET NEW.n = OLD.n + 1";
     let sandbox = shared().await;
+    // A NULL of a client is not filled, because its row may be the copy of one for which the trigger has fired.
     for (write, error, counted) in [
-        ("INSERT INTO t (id, total, n) VALUES (4, 4, 0)", None, "1,1,1,1"),
+        ("INSERT INTO t (id, total, n, cents) VALUES (4, 4, 0, 400)", None, "1,1,1,0"),
+        ("INSERT INTO t (id, total, n) VALUES (4, 4, 0)", Some(NEEDS_ANSWER), "1,1,1,0"),
         ("UPDATE t SET cents = NULL WHERE id = 2", Some(NEEDS_ANSWER), "1,2,1"),
     ] {
         anew(&sandbox, "src_counted").await?;

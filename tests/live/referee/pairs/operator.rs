@@ -29,8 +29,9 @@ const KILLED: i32 = -1;
 /// The exit code of `migrate` when SIGTERM has ended its command.
 const TERMINATED: i32 = 143;
 const RECOMPUTE: &str = "recompute-values";
-/// What a second start of `migrate` says of row changes about which it has no further doubt.
-const COMPLETED: &str = "An earlier start has completed these changes, and the tool sends them again.";
+/// What a second start of `migrate` says of completed row changes, if it suspects no restore. The second follows a statement that was cut off.
+const COMPLETED: [&str; 2] =
+    ["these changes, and the tool sends them again.", "these changes. The tool may mean them again"];
 /// What it asks if the first one has ended during a statement of the tool's own. Only a person can answer.
 pub const COMMIT_UNKNOWN: &str = "it is unknown whether it was committed";
 /// Questions whose answers must leave the rows exact.
@@ -204,7 +205,11 @@ impl Attempt {
 
     /// The answer, if a second start has asked whether the rows still have a change. Nobody here takes one back.
     pub fn answer_on_rows(&self) -> Option<String> {
-        if self.says(COMPLETED) && !self.says(COMMIT_UNKNOWN) { self.offered("pass-over") } else { None }
+        if COMPLETED.iter().any(|words| self.says(&format!("has completed {words}"))) && !self.says(COMMIT_UNKNOWN) {
+            self.offered("pass-over")
+        } else {
+            None
+        }
     }
 
     /// `resume` has closed a run of `migrate` that needs this answer.
