@@ -64,10 +64,10 @@ impl Plan {
             for destroyed in &mut statement.destroys {
                 destroyed.loss.keep = None;
             }
-            if let Some(way) = &mut statement.rollback {
-                if way.sql.take().is_some() {
-                    NO_INVERSE_KEPT.clone_into(&mut way.text);
-                }
+            if let Some(way) = &mut statement.rollback
+                && way.sql.take().is_some()
+            {
+                NO_INVERSE_KEPT.clone_into(&mut way.text);
             }
         }
         for statement in &mut plan.statements {

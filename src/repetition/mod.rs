@@ -69,12 +69,12 @@ pub(crate) fn question(id: &str, why: &str, open: &[Listed]) -> Question {
     cause.extend((open.len() > MOST_LISTED).then(|| format!("\n  and {} more", open.len() - MOST_LISTED)));
     let subject = Subject::with_id(id);
     if open.iter().all(|one| one.obstacle.is_some()) {
-        return Question::new(Risk::PassOver, &subject, cause + "\n");
+        return Question::new(Risk::PassOver, &subject, cause + "\nThe only way on is to skip them.");
     }
-    let for_each = if open.len() > 1 { " To answer for one statement, give its id instead." } else { "" };
-    Question::new(Risk::RunAgain, &subject, cause + "\n")
-        .safer(format!("Look whether the rows still have these changes.{for_each}"))
-        .or(Risk::PassOver)
+    let question = Question::new(Risk::RunAgain, &subject, cause + "\nLook whether the rows still have these changes.");
+    let question =
+        if open.len() > 1 { question.safer("To answer for one statement, give its id instead.") } else { question };
+    question.or(Risk::PassOver)
 }
 
 #[cfg(test)]
@@ -111,6 +111,9 @@ mod tests {
         assert_eq!((alone.risk, alone.opposite), (Risk::PassOver, None));
         let both = question("all", "Why.", &[blocked, listed("2", None)]);
         assert_eq!((both.risk, both.opposite), (Risk::RunAgain, Some(Risk::PassOver)));
-        assert_eq!(both.cause, "Why.\n  1  UPDATE t (cannot run again, because `a` is gone)\n  2  UPDATE t\n");
+        assert_eq!(
+            both.cause,
+            "Why.\n  1  UPDATE t (cannot run again, because `a` is gone)\n  2  UPDATE t\nLook whether the rows still have these changes."
+        );
     }
 }

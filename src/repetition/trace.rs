@@ -168,12 +168,12 @@ fn changes_partitions(tree: &Statement) -> bool {
 fn changed_parts(tree: &Statement) -> Vec<(Part, bool)> {
     let column = |name: &Ident, exists| (Part::Column(name.value.to_lowercase()), exists);
     let other = |name: &Ident, exists| (Part::Other(name.value.to_lowercase()), exists);
-    let renamed = |from, to| match [column(from, false), column(to, true)] {
+    let renamed = |from: &Ident, to: &Ident| match [column(from, false), column(to, true)] {
         [(from, _), (to, _)] if from == to => Vec::new(),
         both => both.into(),
     };
-    let of_clause = |operation| match operation {
-        &Operation::AddColumn { column: ref added, .. } => vec![column(&added.name, true)],
+    let of_clause = |operation: &Operation| match operation {
+        Operation::AddColumn { column: added, .. } => vec![column(&added.name, true)],
         Operation::DropColumn { name, .. } => vec![column(name, false)],
         // IF EXISTS may have found nothing to rename.
         Operation::ChangeColumn { if_exists: false, old, column: new, .. } => renamed(old, &new.name),

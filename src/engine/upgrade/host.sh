@@ -60,7 +60,7 @@ three_numbers() { echo "${1#*:}" | sed 's/[-+_].*//' | cut -d. -f1-3; }
 # The packages that `prove` has chosen besides those that are installed. An interrupted installation finds them here again.
 notes=/var/lib/galera-schema
 noted() { cat "$notes/packages-$full" 2> /dev/null || true; }
-note() { mkdir -p $notes && echo "$1" >> "$notes/packages-$full"; }
+note() { [ "$action" = foresee ] || { mkdir -p $notes && echo "$1" >> "$notes/packages-$full"; }; }
 
 apt_offers() { apt_versions "$1" 2> /dev/null | grep -qxF "$full"; }
 apt_offered() { apt-cache pkgnames mariadb- | while read -r name; do if apt_offers "$name"; then echo "$name"; fi; done; }
@@ -424,7 +424,7 @@ prove() {
     done
   else
     # The node serves, so somebody has finished an interrupted installation by hand.
-    rm -rf $before
+    [ "$action" = foresee ] || rm -rf $before
     wanted=$(rpm_wanted) packages=$wanted
     rpm_installed | xargs rpm -ql > files
   fi
@@ -448,8 +448,6 @@ prove() {
 # The same proof for a plan, which leaves nothing on the host.
 foresee() {
   "${manager}_refresh" >&2 || true
-  [ -n "${scratch-}" ] || make_scratch
-  notes=$scratch/notes before=$scratch/notes/before-install
   prove "$1" > /dev/null
 }
 

@@ -209,7 +209,7 @@ async fn a_trigger_fires_once_for_each_filled_null() -> Result<(), Error> {
     ] {
         anew(&sandbox, "src_counted").await?;
         application(&sandbox, "src_counted", COUNTS).await?;
-        let deploy = Deploy::start(&sandbox, "src_counted", &YES);
+        let deploy = Deploy::start(&sandbox, "src_counted", &[&YES[..], &["--forget"]].concat());
         let mut tool = deploy.session(&[&FILL[..], &["COMMIT"]].concat()).await;
         application(&sandbox, "src_counted", write).await?;
         assert_eq!(error_code(tool.query_drop("ALTER TABLE t MODIFY cents INT NOT NULL").await), error, "{write}");

@@ -16,6 +16,7 @@ use crate::engine::apply::safeguard::mode::Mode;
 use crate::engine::apply::sender::blockers;
 use crate::engine::apply::shadow_table::keep_old::end_revertible_swaps;
 use crate::engine::apply::shadow_table::table_watch::TableWatch;
+use crate::engine::apply::step::shifted_columns::ColumnWatch;
 use crate::engine::apply::step::turn::{self, Turns};
 use crate::engine::apply::step::{
     checkpoint, conversion_window, guards, members, new_objects, preflight, stall_limit, triggers,
@@ -25,8 +26,6 @@ use crate::engine::apply::{session, trigger_cache, verify};
 use crate::engine::runtime::signals::Stop;
 use crate::plan::{Batch, Method};
 use crate::run::{Action, Answer, Before, Direction, Extent, FollowUp, Goal, Preparation, State};
-
-use crate::engine::apply::step::shifted_columns::ColumnWatch;
 
 /// The context of a run, and the drivers that keep something from one action to the next.
 pub(crate) struct Executor<'a> {

@@ -15,6 +15,7 @@ use crate::engine::apply::step::drift::check_definitions;
 use crate::engine::apply::step::guards;
 use crate::engine::apply::step::incompatible_rows::RowChecks;
 use crate::engine::apply::step::look::{CATCH_UP_TIMEOUT, look_at_nodes, wait_for_appliers};
+use crate::engine::apply::step::shifted_columns::ColumnWatch;
 use crate::engine::apply::step::turn::Turns;
 use crate::engine::apply::watch::catch_up::catch_up;
 use crate::engine::runtime::fingerprint::{affected_objects, fingerprint};
@@ -22,8 +23,6 @@ use crate::engine::runtime::node_state::Look;
 use crate::plan::Method;
 use crate::plan::facts::TableName;
 use crate::run::{Answer, Extent, Goal, Rotation, Seen, State};
-
-use crate::engine::apply::step::shifted_columns::ColumnWatch;
 
 #[derive(Default)]
 pub(crate) struct Surveyor {

@@ -21,6 +21,7 @@ use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::safeguard::gtid;
 use crate::engine::apply::sender::binlog;
 use crate::engine::apply::step::guards;
+use crate::engine::apply::step::shifted_columns::ColumnWatch;
 use crate::engine::apply::step::turn::Turns;
 use crate::engine::runtime::node_state::{Provider, provider};
 use crate::engine::runtime::process_list::{EXECUTING, RunningStatement};
@@ -33,8 +34,6 @@ use crate::plan::{Plan, Route};
 use crate::run::{Answer, Begun, Direction};
 use crate::server_error;
 use crate::sql::{SessionSetup, without_secrets};
-
-use crate::engine::apply::step::shifted_columns::ColumnWatch;
 
 /// How long the DDL waits for a lock in RSU, in seconds. While it waits, the provider is paused.
 const LOCK_WAIT_SECONDS: u64 = 5;
