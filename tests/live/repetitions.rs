@@ -268,7 +268,15 @@ async fn drawn_histories() -> Result<(), Error> {
             }
             run.signal(Signal::SIGKILL);
             run.end();
-            schema(&sandbox, &["resume", "--yes"]).expect_code(0);
+            let resumed = schema(&sandbox, &["resume", "--yes"]);
+            // Nothing shows whether a swap or a TRUNCATE has run that was on its way at the kill. The run neither skips nor repeats it.
+            if resumed.code == 7 && ["(rename table, ", "(truncate"].iter().any(|it| resumed.stdout.contains(it)) {
+                assert_says(&resumed, &["its answer was lost"]);
+                schema(&sandbox, &["abort", "--forget", "--yes"]).expect_code(0);
+                *seen.entry("kill during a swap or a TRUNCATE, exit 7".to_owned()).or_default() += 1;
+                continue;
+            }
+            resumed.expect_code(0);
         } else {
             history.start(1, &[]).expect_code(if is_tool { 1 } else { 6 });
             if way_on == "abort" {
