@@ -176,10 +176,11 @@ impl Runner<'_> {
 
     /// Notes that an SST has replaced the node's files, or may have. Where that `is_sure`, it says what went with them.
     pub(super) async fn note_sst(&mut self, name: &str, is_sure: bool) -> Result<(), String> {
+        // Without a note the run has not stopped the node, and the log speaks of an earlier start.
+        let Some(held) = self.read_note::<Held>(name, OWN_STATE_NOTE_KEY) else { return Ok(()) };
         if is_sure && self.look_at(name).await.facts.is_ok_and(|facts| facts.global("log_bin") == Some("ON")) {
             self.remark(name, "Its binary log has started anew. Its replicas need another source or a new position, and a recovery to a point in time needs a new backup.");
         }
-        let Some(held) = self.read_note::<Held>(name, OWN_STATE_NOTE_KEY) else { return Ok(()) };
         if is_sure && !held.losses.is_empty() {
             self.remark(name, format!("The SST has discarded {}.", held.losses.join(", ")));
         }
