@@ -39,7 +39,8 @@ pub(crate) struct SourceConnection {
     link: Link,
     /// The options of CHANGE MASTER that let it go on behind what it has applied.
     position: String,
-    pub(crate) filters: String,
+    /// By the names of their variables. A restart forgets those that SET GLOBAL has set.
+    filters: BTreeMap<String, String>,
     /// It was started with UNTIL, which a new start would lose.
     pub(crate) has_end: bool,
     /// Its relay log holds transactions that it has not applied.
@@ -51,6 +52,8 @@ pub(crate) struct EventState {
     definer: String,
     status: String,
     altered: String,
+    /// The UPDATE that gives it back the character sets which an ALTER EVENT takes from its own session.
+    keep_charsets_sql: String,
 }
 
 impl SourceConnection {
@@ -58,10 +61,11 @@ impl SourceConnection {
         let (text, number) = (|column: &str| row.get::<String>(column), |column: &str| row.get::<u64>(column));
         let (mode, file) = (text("Using_Gtid")?, text("Relay_Master_Log_File")?);
         let mut position = format!(
-            "MASTER_HOST = {}, MASTER_PORT = {}, MASTER_DELAY = {}, MASTER_USE_GTID = {mode}",
+            "MASTER_HOST = {}, MASTER_PORT = {}, MASTER_DELAY = {}, MASTER_HEARTBEAT_PERIOD = {}, MASTER_USE_GTID = {mode}",
             quote_text(&text("Master_Host")?),
             number("Master_Port")?,
             number("SQL_Delay")?,
+            row.get::<f64>("Slave_heartbeat_period")?,
         );
         if mode == "No" && !file.is_empty() {
             position += &format!(
@@ -70,12 +74,10 @@ impl SourceConnection {
                 number("Exec_Master_Log_Pos")?
             );
         }
-        let filters =
-            FILTERS.iter().map(|column| Ok((column, text(column)?))).collect::<Result<Vec<_>, ClusterError>>()?;
-        let filters = filters.iter().filter(|(_, value)| !value.is_empty());
+        let filters = FILTERS.iter().map(|column| Ok((column.to_lowercase(), text(column)?)));
         Ok(Self {
             position,
-            filters: Vec::from_iter(filters.map(|(column, value)| format!("{column}={value}"))).join(" "),
+            filters: filters.collect::<Result<_, ClusterError>>()?,
             has_end: text("Until_Condition")? != "None",
             has_backlog: link.applied != format!("{}:{}", text("Master_Log_File")?, number("Read_Master_Log_Pos")?),
             link,
@@ -99,9 +101,26 @@ impl SourceConnection {
         self.threads().contains(&false)
     }
 
-    /// Whether its relay log has transactions that nobody is about to apply.
-    pub(crate) const fn keeps_relay_log(&self) -> bool {
-        self.has_backlog && !self.link.applies
+    /// Whether its relay log has transactions that it is neither about to apply nor to fetch again.
+    pub(crate) fn keeps_relay_log(&self) -> bool {
+        self.has_backlog && !self.threads().contains(&true)
+    }
+
+    /// The statements that give it the filters back which it had `before`, and lacks now.
+    pub(crate) fn lost_filters_sql(&self, before: &Self) -> Vec<String> {
+        let owner = match self.link.connection.as_str() {
+            "" => String::new(),
+            name => format!("{}.", quote_name(name)),
+        };
+        let is_lost = |(name, value): &(&String, &String)| {
+            !value.is_empty() && self.filters.get(*name).is_none_or(String::is_empty)
+        };
+        before
+            .filters
+            .iter()
+            .filter(is_lost)
+            .map(|(name, value)| format!("SET GLOBAL {owner}{name} = {}", quote_text(value)))
+            .collect()
     }
 
     pub(crate) fn has_source_of(&self, other: &Self) -> bool {
@@ -137,14 +156,14 @@ impl EventState {
             "DISABLED" => "DISABLE",
             _ => "DISABLE ON SLAVE",
         };
-        format!("ALTER DEFINER = {} EVENT {name} {clause}", quote_account(&self.definer))
+        format!("ALTER DEFINER = {} EVENT {name} {clause}; {}", quote_account(&self.definer), self.keep_charsets_sql)
     }
 }
 
 /// What becomes of an event whose status on a restarted node is not right.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum EventRepair {
-    /// This statement mends it on that node alone.
+    /// These statements mend it on that node alone.
     Alter(String),
     /// The node has run it, somebody has changed it since, and no node runs it now.
     RunsNowhere,
@@ -153,7 +172,8 @@ pub(crate) enum EventRepair {
 impl OwnState {
     pub(crate) async fn read(session: &mut Session) -> Result<Self, ClusterError> {
         const OTHERS: &str = "SELECT @@GLOBAL.gtid_slave_pos, @@GLOBAL.event_scheduler = 'ON'; \
-            SELECT db, name, definer, status, CAST(UNIX_TIMESTAMP(modified) AS CHAR) FROM mysql.event";
+            SELECT db, name, definer, status, CAST(UNIX_TIMESTAMP(modified) AS CHAR), character_set_client, \
+            collation_connection, db_collation FROM mysql.event";
         let (node, starts, mut state) = (session.node().to_owned(), starts(session).await?, Self::default());
         for row in session.query(STATUS).await?.iter() {
             state.connections.push(SourceConnection::of(&row, Link::of(&row, &node, starts)?)?);
@@ -164,15 +184,59 @@ impl OwnState {
         }
         for row in events.iter() {
             let name = format!("{}.{}", quote_name(&row.get::<String>(0)?), quote_name(&row.get::<String>(1)?));
-            state.events.insert(name, EventState { definer: row.get(2)?, status: row.get(3)?, altered: row.get(4)? });
+            let quoted = |column: usize| {
+                Ok::<_, ClusterError>(
+                    row.get::<Option<String>>(column)?.map_or("NULL".to_owned(), |it| quote_text(&it)),
+                )
+            };
+            let keep_charsets_sql = format!(
+                "UPDATE mysql.event SET character_set_client = {}, collation_connection = {}, db_collation = {}, created = created WHERE db = {} AND name = {}",
+                quoted(5)?,
+                quoted(6)?,
+                quoted(7)?,
+                quoted(0)?,
+                quoted(1)?
+            );
+            state.events.insert(
+                name,
+                EventState { definer: row.get(2)?, status: row.get(3)?, altered: row.get(4)?, keep_charsets_sql },
+            );
         }
         Ok(state)
+    }
+
+    /// The statement that raises each domain of its `gtid_slave_pos` which is behind that of `earlier`, as after an SST. None is
+    /// lowered: it, or another node, may have applied more since.
+    pub(crate) fn catch_up_position_sql(&self, earlier: &Self) -> Option<String> {
+        let position = raised_position(&self.gtid_slave_pos, &earlier.gtid_slave_pos)?;
+        // Strict mode would demand the domains of the node's own binary log too, which move with each write of the cluster.
+        let restore = "SET GLOBAL gtid_strict_mode = was_strict";
+        Some(format!(
+            "BEGIN NOT ATOMIC DECLARE was_strict BOOL DEFAULT @@GLOBAL.gtid_strict_mode; DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN \
+             {restore}; RESIGNAL; END; SET GLOBAL gtid_strict_mode = OFF; SET GLOBAL gtid_slave_pos = {}; {restore}; END",
+            quote_text(&position)
+        ))
     }
 
     /// Its connection with the name of `other`.
     pub(crate) fn connection_like(&self, other: &SourceConnection) -> Option<&SourceConnection> {
         self.connections.iter().find(|own| own.link.connection == other.link.connection)
     }
+}
+
+/// The later GTID of each domain. `None` if that is what `now` has.
+fn raised_position(now: &str, earlier: &str) -> Option<String> {
+    fn by_domain(position: &str) -> BTreeMap<&str, (u64, &str)> {
+        let gtids = position.split(',').map(str::trim);
+        gtids
+            .filter_map(|gtid| Some((gtid.split_once('-')?.0, (gtid.rsplit_once('-')?.1.parse().ok()?, gtid))))
+            .collect()
+    }
+    let (mut raised, mut behind) = (by_domain(now), by_domain(earlier));
+    behind.retain(|domain, (number, _)| raised.get(domain).is_none_or(|(own, _)| own < number));
+    behind.first_key_value()?;
+    raised.extend(behind);
+    Some(Vec::from_iter(raised.into_values().map(|(_, gtid)| gtid)).join(","))
 }
 
 /// The states of the nodes that answer, by their names.
@@ -184,8 +248,30 @@ pub(crate) fn takeover(node: &str, then: &OwnStates, now: &OwnStates) -> Option<
         Vec::from_iter(states.values().flat_map(|state| &state.connections).map(|it| it.link.clone()))
     };
     let (then, now) = (links(then), links(now));
-    let begun = now.iter().find(|link| link.node != node && link.has_begun_since(&then))?;
+    // A connection that was only set up has taken nothing over.
+    let has_run = |link: &Link| {
+        link.reads
+            || link.applies
+            || then
+                .iter()
+                .any(|it| (&it.node, &it.connection) == (&link.node, &link.connection) && it.applied != link.applied)
+    };
+    let begun = now.iter().find(|link| link.node != node && has_run(link) && link.has_begun_since(&then))?;
     Some(format!("{} has been set to replicate from {}", begun.node, begun.source))
+}
+
+/// Another node whose scheduler was switched on between `then` and `now`, and runs an event that `node` has run.
+pub(crate) fn scheduler_takeover<'s>(node: &str, then: &OwnStates, now: &'s OwnStates) -> Option<&'s str> {
+    let own = then.get(node)?;
+    let has_taken_over = |(other, state): &(&String, &OwnState)| {
+        let is_shared =
+            |(name, event): (&String, &EventState)| event.runs() && own.events.get(name).is_some_and(EventState::runs);
+        *other != node
+            && state.scheduler_runs
+            && then.get(*other).is_some_and(|then| !then.scheduler_runs)
+            && state.events.iter().any(is_shared)
+    };
+    now.iter().find(has_taken_over).map(|(other, _)| other.as_str())
 }
 
 /// What gives the events of `node` the status that they had `then`. One that somebody has changed on another node since stays as it
@@ -245,11 +331,38 @@ mod tests {
                 'D' => "DISABLED",
                 _ => "SLAVESIDE_DISABLED",
             };
-            let event = EventState { definer: "app@%".into(), status: status.into(), altered: "1".into() };
+            let event = EventState {
+                definer: "app@%".into(),
+                status: status.into(),
+                altered: "1".into(),
+                keep_charsets_sql: String::new(),
+            };
             let events = (letter != '-').then(|| ("e".to_owned(), event)).into_iter().collect();
             (node.to_owned(), OwnState { events, ..OwnState::default() })
         };
         statuses.chars().zip(["n1", "n2", "n3"]).map(of_node).collect()
+    }
+
+    #[test]
+    fn no_domain_of_a_position_goes_back() {
+        for (now, earlier, expected) in [
+            ("", "71-1-9", Some("71-1-9")),
+            ("71-1-10,72-2-5", "71-1-9,72-2-4", None),
+            ("71-1-8,72-2-5", "71-3-10,72-2-4", Some("71-3-10,72-2-5")),
+            ("", "", None),
+        ] {
+            assert_eq!(raised_position(now, earlier).as_deref(), expected, "{now} {earlier}");
+        }
+    }
+
+    #[test]
+    fn a_scheduler_takes_over_only_the_events_that_it_would_run_too() {
+        for (statuses, expected) in [("EES", Some("n2")), ("ESS", None)] {
+            let (then, mut now) = (states(statuses), states(statuses));
+            now.get_mut("n2").unwrap().scheduler_runs = true;
+            assert_eq!(scheduler_takeover("n1", &then, &now), expected);
+            assert_eq!(scheduler_takeover("n1", &now, &now), None);
+        }
     }
 
     #[test]
@@ -268,7 +381,7 @@ mod tests {
         ] {
             let after = states(now);
             let said = |(_, repair)| match repair {
-                EventRepair::Alter(sql) => sql.replace("ALTER DEFINER = `app`@`%` EVENT e ", ""),
+                EventRepair::Alter(sql) => sql.replace("ALTER DEFINER = `app`@`%` EVENT e ", "").replace("; ", ""),
                 EventRepair::RunsNowhere => "nowhere".to_owned(),
             };
             let found = String::from_iter(event_repairs("n1", &states(then), &after).into_iter().map(said));

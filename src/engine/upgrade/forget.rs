@@ -31,7 +31,7 @@ pub async fn forget(connector: &Connector, settings: &Settings) -> Result<Option
     let UpgradeRecord { plan, entries: record } = UpgradeRecord::read(&found.run, found.last.as_ref());
     let nodes = glance_all(connector).await;
     let wrong = match why_cannot_close(&nodes, &fleet, plan.as_ref(), &record).await {
-        None => left_option_file(&Hosts::new(settings, connector.nodes())?, &nodes, &record).await,
+        None => left_file(&Hosts::new(settings, connector.nodes())?, &nodes, &record).await,
         wrong => wrong,
     };
     if let Some(wrong) = wrong {
@@ -42,16 +42,17 @@ pub async fn forget(connector: &Connector, settings: &Settings) -> Result<Option
     Ok(Some(found.run.id))
 }
 
-/// A sentence on the run's option file, if a host still has it.
-async fn left_option_file(hosts: &Hosts, nodes: &[NodeObservation], record: &[Entry]) -> Option<String> {
+/// A sentence on a file of the run that a host still has.
+async fn left_file(hosts: &Hosts, nodes: &[NodeObservation], record: &[Entry]) -> Option<String> {
     for NodeObservation { node, .. } in nodes {
-        let Some(file) = last_note::<Held>(record, node, OWN_STATE_NOTE_KEY).and_then(|held| held.option_file) else {
-            continue;
-        };
-        if hosts.query_host(node, format!("test -e {}", quote(&file))).await.succeeded() {
-            return Some(format!(
-                "{file} keeps {node} from starting its replication and its events. Remove it, and start them."
-            ));
+        let held = last_note::<Held>(record, node, OWN_STATE_NOTE_KEY).unwrap_or_default();
+        for file in held.files() {
+            if hosts.query_host(node, format!("test -e {}", quote(file))).await.succeeded() {
+                return Some(format!(
+                    "The run still holds the replication or the events of {node}. Start those that ran there, and remove {} on its host.",
+                    held.files().join(" and ")
+                ));
+            }
         }
     }
     None

@@ -18,9 +18,6 @@ const SCRIPT: &str = include_str!("host.sh");
 const INSPECT: &str = include_str!("inspect.sh");
 /// The timeout for fetching the package lists and reading them.
 const LISTS_TIMEOUT: Duration = Duration::from_secs(150);
-/// The folder for the copies of a node's `master.info` files, as a word of the shell. It lies beside the data folder `$1`, which an
-/// SST empties.
-const SAVED_SOURCES: &str = r#""${1%/}.galera-schema""#;
 const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
 /// The programs through which clients may reach the cluster.
 const BALANCERS: [&str; 5] = ["haproxy", "proxysql", "maxscale", "keepalived", "glbd"];
@@ -223,26 +220,22 @@ impl Hosts {
         self.query_host(node, as_root_if_allowed(r#"umask 022; printf %s "$2" > "$1""#, &[path, text])).await
     }
 
-    /// Copies the files with the logins of a node's replication connections, on its host. Fails unless there are `count` of them.
-    pub(super) async fn save_sources(&self, node: &str, datadir: &str, count: usize) -> Finished {
-        let script = format!(
-            r#"umask 077; to={SAVED_SOURCES} count=$2; set -- "$1"/master*.info; mkdir -p "$to" && cp -p "$@" "$to" && [ $# -ge "$count" ]"#
-        );
-        self.query_host(node, as_root_if_allowed(&script, &[datadir, &count.to_string()])).await
+    /// Copies the files with the logins of a node's replication connections into a private `folder` of its host. Fails unless there
+    /// are `count` of them.
+    pub(super) async fn save_sources(&self, node: &str, datadir: &str, folder: &str, count: usize) -> Finished {
+        let script = r#"umask 077; to=$2 count=$3; set -- "$1"/master*.info; mkdir -p "$to" && cp -p "$@" "$to" && [ $# -ge "$count" ]"#;
+        self.query_host(node, as_root_if_allowed(script, &[datadir, folder, &count.to_string()])).await
     }
 
     /// Puts those copies into the data folder, where it lacks them.
-    pub(super) async fn put_sources_back(&self, node: &str, datadir: &str) -> Finished {
-        let script = format!(
-            r#"cd {SAVED_SOURCES} && for file in master*.info; do [ -s "$1/$file" ] || cp -p "$file" "$1" || exit; done"#
-        );
-        self.query_host(node, as_root_if_allowed(&script, &[datadir])).await
+    pub(super) async fn put_sources_back(&self, node: &str, datadir: &str, folder: &str) -> Finished {
+        let script = r#"cd "$2" && for file in master*.info; do [ -s "$1/$file" ] || cp -p "$file" "$1" || exit; done"#;
+        self.query_host(node, as_root_if_allowed(script, &[datadir, folder])).await
     }
 
-    /// Removes those copies, and the run's option file.
-    pub(super) async fn remove_held_files(&self, node: &str, option_file: &str, datadir: &str) -> Finished {
-        let script = format!(r#"rm -rf {SAVED_SOURCES} ${{2:+"$2"}}"#);
-        self.query_host(node, as_root_if_allowed(&script, &[datadir, option_file])).await
+    /// Removes files and folders that the run has made.
+    pub(super) async fn remove_files(&self, node: &str, paths: &[&str]) -> Finished {
+        self.query_host(node, as_root_if_allowed(r#"rm -rf -- "$@""#, paths)).await
     }
 
     /// The state of the unit `mariadb`, such as `failed`, and the step within it. `None` where the site starts the server itself.

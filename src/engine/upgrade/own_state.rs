@@ -13,9 +13,10 @@ use super::observe;
 use super::runner::{Runner, SCHEMA_DIFF_NOTE_KEY};
 use super::steps::list;
 use crate::cluster::own_state::{
-    EventRepair, OwnState, OwnStates, SourceConnection, event_repairs, takeover, unreplicated_tables,
+    EventRepair, OwnState, OwnStates, SourceConnection, event_repairs, scheduler_takeover, takeover,
+    unreplicated_tables,
 };
-use crate::cluster::{ClusterError, Session, quote_text};
+use crate::cluster::{ClusterError, Session};
 use crate::consent::Risk;
 use crate::engine::runtime::signals::Stop;
 use crate::engine::runtime::wait::Wait;
@@ -40,13 +41,22 @@ pub(super) struct Held {
     /// Whether the event scheduler is to run afterwards.
     scheduler_runs: bool,
     /// The run's option file, if the node needs one.
-    pub(super) option_file: Option<String>,
+    option_file: Option<String>,
+    /// The folder with the copies of its `master.info` files. It lies beside the data folder, which an SST empties.
+    saved_sources: Option<String>,
     /// The next start runs no connection.
     skips_replication: bool,
     /// What an SST would discard for good.
     losses: Vec<String>,
     /// An SST may have replaced the node's files.
     is_replaced: bool,
+}
+
+impl Held {
+    /// What the run may have put on the node's host.
+    pub(super) fn files(&self) -> Vec<&str> {
+        self.option_file.iter().chain(&self.saved_sources).map(String::as_str).collect()
+    }
 }
 
 /// What the plan says about a node's own state.
@@ -106,7 +116,8 @@ impl Runner<'_> {
         self.send_locally(name, "STOP ALL SLAVES").await?;
         held.stopped =
             self.connector.observe(self.node(name)?, OwnState::read).await.map_err(|error| error.to_string())?;
-        if !self.hosts.save_sources(name, &self.datadir(name), own.connections.len()).await.succeeded() {
+        let folder = held.saved_sources.as_deref().unwrap_or_default();
+        if !self.hosts.save_sources(name, &self.datadir(name), folder, own.connections.len()).await.succeeded() {
             held.losses.extend(own.connections.iter().map(|it| format!("the login of {}", it.label())));
         }
         self.write_note(name, OWN_STATE_NOTE_KEY, json!(held)).await
@@ -124,6 +135,13 @@ impl Runner<'_> {
             let edited = next.changes.iter().find(|change| change.name == "event_scheduler");
             held.scheduler_runs = edited.map_or(own.scheduler_runs, |change| change.after.as_deref() == Some("ON"));
             held.option_file = next.option_folder.map(|folder| format!("{folder}/{HOLD_FILE}"));
+        }
+        if held.option_file.is_none() && held.scheduler_runs && own.events.values().any(|event| !event.runs()) {
+            held.losses
+                .push("the status of its events, so that those of its donor may run twice for a moment".to_owned());
+        }
+        if !own.connections.is_empty() {
+            held.saved_sources = Some(format!("{}.galera-schema", self.datadir(name).trim_end_matches('/')));
         }
         Ok(Held { before, ..held })
     }
@@ -194,12 +212,12 @@ impl Runner<'_> {
             self.require(Risk::NodeState, name, format!("{name} is not as it was before its stop. {why}"))?;
             self.remark(name, why);
         }
-        if held.option_file.is_some() || !held.stopped.connections.is_empty() {
-            let file = held.option_file.unwrap_or_default();
-            let removed = self.hosts.remove_held_files(name, &file, &self.datadir(name)).await;
+        if let files @ [_, ..] = held.files().as_slice() {
+            let removed = self.hosts.remove_files(name, files).await;
             if !removed.succeeded() {
                 return Err(format!(
-                    "The run's files on the host of {name}, such as {file}, could not be removed: {}.",
+                    "{} could not be removed on the host of {name}: {}.",
+                    files.join(" and "),
                     removed.why()
                 ));
             }
@@ -213,7 +231,7 @@ impl Runner<'_> {
             match repair {
                 EventRepair::Alter(sql) => {
                     self.send_locally(name, &sql).await?;
-                    self.hint(name, format!("The status of an event is mended on this node alone: {sql}."));
+                    self.hint(name, format!("The status of the event {event} is mended, on this node alone."));
                 }
                 EventRepair::RunsNowhere => self.remark(
                     name,
@@ -221,13 +239,18 @@ impl Runner<'_> {
                 ),
             }
         }
-        if now[name].scheduler_runs != held.scheduler_runs {
-            self.send_locally(name, &format!("SET GLOBAL event_scheduler = {}", u8::from(held.scheduler_runs))).await?;
+        let heir = scheduler_takeover(name, &held.before, &now).filter(|_| held.scheduler_runs);
+        if let Some(heir) = heir {
+            self.remark(name, format!("Its event scheduler is off, because that of {heir} has taken its events over."));
+        }
+        let scheduler_runs = held.scheduler_runs && heir.is_none();
+        if now[name].scheduler_runs != scheduler_runs {
+            self.send_locally(name, &format!("SET GLOBAL event_scheduler = {}", u8::from(scheduler_runs))).await?;
         }
         let (own, successor) = (held.before.get(name).cloned().unwrap_or_default(), takeover(name, &held.before, &now));
         let mut own_now = now[name].clone();
-        if held.is_replaced && successor.is_none() && !own.connections.is_empty() {
-            own_now = self.remake_connections(name, &held.stopped, &own_now).await?;
+        if held.is_replaced && !own.connections.is_empty() {
+            own_now = self.remake_connections(name, held, &own_now).await?;
         }
         let mut started = Vec::new();
         for before in &own.connections {
@@ -239,14 +262,12 @@ impl Runner<'_> {
             let obstacle =
                 successor.clone().or_else(|| before.has_end.then(|| "a start would lose its UNTIL".to_owned()));
             let wanted = before.threads().map(|ran| ran && obstacle.is_none());
-            if wanted.contains(&true)
-                && connection.filters != before.filters
-                && !self.plan.shows_change_of_filters(name)
-            {
-                return Err(format!(
-                    "Its {label} has lost its filters `{}`. Set them again, and resume.",
-                    before.filters
-                ));
+            for sql in connection.lost_filters_sql(before) {
+                self.send_locally(name, &sql).await?;
+                self.remark(
+                    name,
+                    format!("The option files lack a filter of its {label}, so the run has set it again: {sql}."),
+                );
             }
             let differing =
                 |is_wanted: bool| [0, 1].map(|at| wanted[at] == is_wanted && connection.threads()[at] != is_wanted);
@@ -263,15 +284,15 @@ impl Runner<'_> {
         self.compare_connections(name, &started).await
     }
 
-    /// Makes the connections again that an SST has removed, and gives them the position at which they `stopped`.
-    async fn remake_connections(&self, name: &str, stopped: &OwnState, now: &OwnState) -> Result<OwnState, String> {
+    /// Makes the connections again that an SST has removed, and gives them the position at which they stopped.
+    async fn remake_connections(&self, name: &str, held: &Held, now: &OwnState) -> Result<OwnState, String> {
         let stands_still = now.connections.iter().all(|it| !it.threads().contains(&true));
-        if stands_still && now.gtid_slave_pos != stopped.gtid_slave_pos {
-            self.send_locally(name, &format!("SET GLOBAL gtid_slave_pos = {}", quote_text(&stopped.gtid_slave_pos)))
-                .await?;
+        if let Some(sql) = now.catch_up_position_sql(&held.stopped).filter(|_| stands_still) {
+            self.send_locally(name, &sql).await?;
         }
-        for missing in stopped.connections.iter().filter(|it| now.connection_like(it).is_none()) {
-            let copied = self.hosts.put_sources_back(name, &self.datadir(name)).await;
+        let folder = held.saved_sources.as_deref().unwrap_or_default();
+        for missing in held.stopped.connections.iter().filter(|it| now.connection_like(it).is_none()) {
+            let copied = self.hosts.put_sources_back(name, &self.datadir(name), folder).await;
             if !copied.succeeded() {
                 return Err(format!(
                     "The SST has removed its {}. Give it its login: `{}, MASTER_USER = ..`.",
@@ -298,7 +319,12 @@ impl Runner<'_> {
                     before.label()
                 ));
             }
-            let state = if threads.contains(&false) { "is stopped" } else { "runs" };
+            let state = match threads {
+                [true, true] => "runs",
+                [true, false] => "runs only its I/O thread",
+                [false, true] => "runs only its SQL thread",
+                [false, false] => "is stopped",
+            };
             let as_before =
                 if threads == before.threads() { ", as before" } else { ", because somebody has started it" };
             self.hint(name, format!("Its {} {state}{as_before}.", before.label()));
@@ -306,13 +332,13 @@ impl Runner<'_> {
         Ok(())
     }
 
-    /// Sends a statement that reaches no other node, and no replica.
+    /// Sends statements that reach no other node, and no replica.
     async fn send_locally(&self, name: &str, sql: &str) -> Result<(), String> {
         let node = self.node(name)?;
         let send = async {
             let mut session = self.connector.session(node).await?;
             session.query("SET SESSION sql_mode = '', wsrep_on = OFF, sql_log_bin = OFF").await?;
-            let sent = session.execute(sql, Some(SWITCH_WITHIN)).await;
+            let sent = session.query_all_within(sql, SWITCH_WITHIN).await;
             session.close().await;
             sent.map(drop)
         };

@@ -105,11 +105,6 @@ impl UpgradePlan {
         self.nodes.last().filter(|node| node.writer && self.order().is_some()).map(|node| node.name.as_str())
     }
 
-    /// Whether the plan has shown that the option files give a node other replication filters.
-    pub(crate) fn shows_change_of_filters(&self, name: &str) -> bool {
-        self.node(name).is_some_and(|node| node.changes.iter().any(|change| change.name.starts_with("replicate_")))
-    }
-
     /// What messages call the run.
     pub(crate) fn noun(&self) -> &'static str {
         match self.direction {

@@ -8,7 +8,8 @@ use super::one_node::{RESTART, configure, says};
 /// Nothing listens at these sources, so their I/O threads keep trying to connect.
 const CONNECTIONS: &str = "CHANGE MASTER 'feed' TO MASTER_HOST = '127.0.0.1', MASTER_PORT = 1, MASTER_USER = 'a';
     CHANGE MASTER 'retired' TO MASTER_HOST = '127.0.0.1', MASTER_PORT = 2, MASTER_USER = 'a'; START SLAVE 'feed'";
-const STATE: &str = "SELECT CONCAT_WS(' ', @@event_scheduler, (SELECT CONCAT(status, ' ', definer) FROM mysql.event), \
+const STATE: &str = "SELECT CONCAT_WS(' ', @@event_scheduler, (SELECT CONCAT_WS(' ', status, definer, collation_connection) FROM mysql.event), \
+    @@retired.replicate_ignore_db, @@gtid_strict_mode, @@gtid_slave_pos, \
     (SELECT variable_value FROM information_schema.global_status WHERE variable_name = 'SLAVES_RUNNING'))";
 
 /// Lets the node read option files from a folder, as the distributions' packages do.
@@ -25,12 +26,14 @@ pub async fn a_node_keeps_its_connections_and_events_through_an_sst() -> Result<
     let [n1, n2, _] = site.sandbox.nodes() else { panic!("three nodes") };
     n1.execute(&format!(
         "CREATE DATABASE d; CREATE TABLE d.audit (id INT PRIMARY KEY) ENGINE = MyISAM; INSERT d.audit VALUES (1);
+         SET NAMES latin1 COLLATE latin1_bin;
          CREATE DEFINER = 'billing'@'%' EVENT d.e ON SCHEDULE EVERY 1 DAY STARTS '2037-01-01' DO DO 1;
-         SET GLOBAL event_scheduler = ON; {CONNECTIONS}"
+         SET wsrep_on = OFF; SET GLOBAL gtid_strict_mode = OFF; SET GLOBAL gtid_slave_pos = '71-1-9'; SET GLOBAL gtid_strict_mode = ON;
+         SET GLOBAL event_scheduler = ON; {CONNECTIONS}; SET GLOBAL retired.replicate_ignore_db = 'x'"
     ))
     .await?;
     let before = n1.value(STATE).await?;
-    assert_eq!(before.as_deref(), Some("ON ENABLED billing@% 1"));
+    assert_eq!(before.as_deref(), Some("ON ENABLED billing@% latin1_bin x 1 71-1-9 1"));
     configure(&site, &format!("configure = 'rm -f {}/grastate.dat'", n1.data_dir().display()));
     says(&site.schema(&RESTART).expect_code(3), &["stopped replication `retired`", "--accept replication-starts"]);
 
@@ -50,7 +53,7 @@ pub async fn a_node_keeps_its_connections_and_events_through_an_sst() -> Result<
     let client = format!("mariadb --defaults-file={}/my.cnf", n2.client_home().display());
     configure(&site, &format!("configure = '{client} < {}'", take_over.display()));
     says(&site.schema(&RESTART).expect_code(0), &["was not started again: n2 has been set to replicate"]);
-    assert_eq!(n1.value(STATE).await?.as_deref(), Some("ON ENABLED billing@% 0"));
+    assert_eq!(n1.value(STATE).await?.as_deref(), Some("ON ENABLED billing@% latin1_bin x 1 71-1-9 0"));
     Ok(())
 }
 
