@@ -33,7 +33,7 @@ pub async fn a_node_keeps_its_connections_and_events_through_an_sst() -> Result<
     ))
     .await?;
     let before = n1.value(STATE).await?;
-    assert_eq!(before.as_deref(), Some("ON ENABLED billing@% latin1_bin x 1 71-1-9 1"));
+    assert_eq!(before.as_deref(), Some("ON ENABLED billing@% latin1_bin x ON 71-1-9 1"));
     configure(&site, &format!("configure = 'rm -f {}/grastate.dat'", n1.data_dir().display()));
     says(&site.schema(&RESTART).expect_code(3), &["stopped replication `retired`", "--accept replication-starts"]);
 
@@ -53,7 +53,7 @@ pub async fn a_node_keeps_its_connections_and_events_through_an_sst() -> Result<
     let client = format!("mariadb --defaults-file={}/my.cnf", n2.client_home().display());
     configure(&site, &format!("configure = '{client} < {}'", take_over.display()));
     says(&site.schema(&RESTART).expect_code(0), &["was not started again: n2 has been set to replicate"]);
-    assert_eq!(n1.value(STATE).await?.as_deref(), Some("ON ENABLED billing@% latin1_bin x 1 71-1-9 0"));
+    assert_eq!(n1.value(STATE).await?.as_deref(), Some("ON ENABLED billing@% latin1_bin x ON 71-1-9 0"));
     Ok(())
 }
 
