@@ -5,7 +5,7 @@
 //!   once ([`divisible`]). [`super::groupings`] has the one exception;
 //! - each of its expressions is on the list of [`super::allowed`];
 //! - no row's value depends on what the statement has changed before it, or on the server's plan ([`super::self_reads`]);
-//! - nothing moves a row from one part into another: neither the statement, nor ON UPDATE ([`super::parts`]), nor a trigger
+//! - nothing moves a row from one chunk into another: neither the statement, nor ON UPDATE (`chunks.rs`), nor a trigger
 //!   ([`assigned_by_trigger`]);
 //! - where the first of two equal rows wins, the server reads the whole in the order of the key too ([`Divisible::in_order`]).
 

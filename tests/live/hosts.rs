@@ -31,6 +31,7 @@ pub fn tests() -> Vec<Test> {
         test!(Script, patch_day::back_from_kept_packages).needs(HOSTS),
         test!(Script, own_state::with_a_backup_a_canary_and_an_sst).needs(HOSTS),
         test!(Script, own_state::killed_at_each_step_of_its_canary).needs(HOSTS),
+        test!(Script, own_state::a_server_that_systemd_gives_up_ends_the_wait).needs(HOSTS),
         test!(Script, own_state::the_plan_knows_the_hosts).needs(HOSTS),
         test!(Script, up_and_back).needs(HOSTS),
         test!(Script, faults_stop_it_while_all_serve).needs(HOSTS),

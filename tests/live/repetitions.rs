@@ -20,6 +20,7 @@ pub fn tests() -> Vec<Test> {
         test!(Quick, a_corrected_file_asks_about_each_row_change),
         test!(Full, a_schema_change_that_is_gone_is_not_skipped),
         test!(Full, a_changeset_is_one_transaction_and_keeps_its_record_under_another_name),
+        test!(Full, what_a_variable_has_shaped_is_not_skipped),
         test!(Long, drawn_histories),
     ]
 }
@@ -77,6 +78,7 @@ async fn a_corrected_file_asks_about_each_row_change() -> Result<(), Error> {
 
 async fn a_schema_change_that_is_gone_is_not_skipped() -> Result<(), Error> {
     const SQL: &str = "ALTER TABLE t MODIFY n BIGINT;\nCREATE OR REPLACE VIEW v AS SELECT 2 AS n;\nCREATE TABLE u (id INT PRIMARY KEY);\n\
+                       ALTER TABLE u CHANGE id id BIGINT;\n\
                        INSERT INTO t VALUES (1, 1);";
     let sandbox = shared().await;
     database(&sandbox, "shop").await;
@@ -94,6 +96,27 @@ async fn a_schema_change_that_is_gone_is_not_skipped() -> Result<(), Error> {
     in_shop(&sandbox, &["apply", &file, &accepting(&asked, "run-again")]).expect_code(0);
     by_hand(&sandbox, "UPDATE t SET n = 1 << 40").await?;
     assert_eq!(value(&sandbox, "select n from shop.v").await?, "2");
+    Ok(())
+}
+
+async fn what_a_variable_has_shaped_is_not_skipped() -> Result<(), Error> {
+    let sandbox = shared().await;
+    database(&sandbox, "shop").await;
+    by_hand(&sandbox, "CREATE TABLE t (id INT PRIMARY KEY) SELECT 1 id").await?;
+    let folder = Folder::of(&[]);
+    let apply = |number: u32, options: &[&str]| {
+        let sql = format!(
+            "SET @n = {number};\nCREATE TABLE c (id INT PRIMARY KEY) SELECT id * @n AS id FROM t;\n\
+             SET @s = CONCAT('ALTER TABLE t ADD b INT DEFAULT ', @n);\nEXECUTE IMMEDIATE @s;\nINSERT INTO t (id) VALUES ({number});"
+        );
+        in_shop(&sandbox, &[&["apply", "--yes", &folder.write(("shaped.sql", &sql))], options].concat())
+    };
+    apply(1, &[]).expect_code(6);
+    let asked = apply(2, &[]).expect_code(3);
+    assert_says(&asked, &["line 2: CREATE TABLE c", "line 4: EXECUTE"]);
+    by_hand(&sandbox, "DROP TABLE c; ALTER TABLE t DROP b").await?;
+    apply(2, &["--accept=run-again"]).expect_code(0);
+    assert_eq!(value(&sandbox, "select concat(sum(b), (select id from shop.c)) from shop.t").await?, "42");
     Ok(())
 }
 

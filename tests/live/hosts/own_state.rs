@@ -152,6 +152,25 @@ pub async fn killed_at_each_step_of_its_canary() -> Result<(), Error> {
     assert_as_before(&hosts, clients, before, "patch day, killed at each step").await
 }
 
+pub async fn a_server_that_systemd_gives_up_ends_the_wait() -> Result<(), Error> {
+    let (hosts, clients) = Hosts::up().await?;
+    // The start times out, and the unit then hangs in its stop.
+    let hanging = "[Service]\\nTimeoutStartSec=8\\nExecStartPost=/bin/sleep 60\\nExecStopPost=/bin/sleep 25\\n";
+    let drop_in = "/run/systemd/system/mariadb.service.d";
+    let toml = hosts.0.join("schema.toml");
+    let configure = format!(
+        "configure = '''sudo sh -c \"mkdir -p {drop_in}; printf '{hanging}' > {drop_in}/hang.conf; systemctl daemon-reload\"'''\n"
+    );
+    let plain = std::fs::read_to_string(&toml).unwrap();
+    std::fs::write(&toml, format!("{plain}{configure}")).unwrap();
+    let said = hosts.schema(&["upgrade", "run", "--restart", "--only", "db1"]).expect_code(6).stderr;
+    assert!(said.contains("The unit of db1 is deactivating"), "{said}");
+    std::fs::write(&toml, plain).unwrap();
+    hosts.on(1, &format!("systemctl stop mariadb || true; rm -r {drop_in}; systemctl daemon-reload"));
+    hosts.schema(&["upgrade", "resume"]).expect_code(0);
+    hosts.assert_unnoticed("a start that hangs", clients).await
+}
+
 pub async fn the_plan_knows_the_hosts() -> Result<(), Error> {
     let (hosts, clients) = Hosts::up().await?;
     hosts.on(1, &format!("sed -i /^bind-address/d {SITE}"));

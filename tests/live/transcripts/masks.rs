@@ -21,6 +21,7 @@ const MASKS: &[(&str, &str)] = &[
     (r"in \d+ chunks", "in [number] chunks"),
     (r"\d+ write sets", "[number] write sets"),
     (r"(pass-over|run-again|partly-applied|start-over|copied-meanwhile)@\w+", "$1@[id]"),
+    (r"(?m)^( +)[0-9a-f]{8}  ", "$1[id]  "),
     // The columns of a table are as wide as the values that were masked.
     (r"(\S) {2,}", "$1  "),
     (r"^─+$", "─"),
