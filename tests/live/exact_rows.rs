@@ -199,10 +199,13 @@ async fn an_unplanned_fence_notices_writes_during_a_stop() -> Outcome {
         assert_eq!(value(&sandbox, "SELECT COUNT(DISTINCT v) FROM st_stop.t").await?, "2");
         if let Some((sql, words)) = meanwhile {
             node.execute_in("st_stop", sql).await?;
-            let stopped = schema(&sandbox, &["resume", "--yes"]).expect_code(6);
+            if sql == REPLACED {
+                assert_says(&schema(&sandbox, &["resume", "--yes"]).expect_code(3), &["was made anew"]);
+            }
+            let stopped = schema(&sandbox, &["resume", "--yes", "--accept", "pass-over"]).expect_code(6);
             assert_says(&stopped, &[words, "stood still"]);
             assert!(sql != TRANSFER || stopped.stdout.contains("Triggers named"), "{}", stopped.stdout);
-            wire.finish(&["resume", "--accept", "copied-meanwhile"]).await;
+            wire.finish(&["resume", "--accept", "copied-meanwhile,pass-over"]).await;
         } else {
             wire.finish(&["resume"]).await;
             assert_eq!(value(&sandbox, "SELECT SUM(v) FROM st_stop.t").await?, "12000000");
