@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::replication_links::{Link, STATUS, starts};
+use super::replication_links::{Link, STATUS, has_backlog, starts};
 use super::{ClusterError, Row, Session, quote_name, quote_text};
 use crate::sql::quote_account;
 use crate::verify::SYSTEM_DATABASES;
@@ -79,7 +79,7 @@ impl SourceConnection {
             position,
             filters: filters.collect::<Result<_, ClusterError>>()?,
             has_end: text("Until_Condition")? != "None",
-            has_backlog: link.applied != format!("{}:{}", text("Master_Log_File")?, number("Read_Master_Log_Pos")?),
+            has_backlog: has_backlog(row)?,
             link,
         })
     }
@@ -145,6 +145,28 @@ impl SourceConnection {
 }
 
 impl EventState {
+    /// Reads a row of `mysql.event`.
+    fn of(row: &Row<'_>) -> Result<Self, ClusterError> {
+        let equal = |column: &str| {
+            let value = row.get::<Option<String>>(column)?.map_or("NULL".to_owned(), |it| quote_text(&it));
+            Ok::<_, ClusterError>(format!("{column} = {value}"))
+        };
+        let keep_charsets_sql = format!(
+            "UPDATE mysql.event SET {}, {}, {}, created = created WHERE {} AND {}",
+            equal("character_set_client")?,
+            equal("collation_connection")?,
+            equal("db_collation")?,
+            equal("db")?,
+            equal("name")?
+        );
+        Ok(Self {
+            definer: row.get("definer")?,
+            status: row.get("status")?,
+            altered: row.get("altered")?,
+            keep_charsets_sql,
+        })
+    }
+
     pub(crate) fn runs(&self) -> bool {
         self.status == "ENABLED"
     }
@@ -172,7 +194,7 @@ pub(crate) enum EventRepair {
 impl OwnState {
     pub(crate) async fn read(session: &mut Session) -> Result<Self, ClusterError> {
         const OTHERS: &str = "SELECT @@GLOBAL.gtid_slave_pos, @@GLOBAL.event_scheduler = 'ON'; \
-            SELECT db, name, definer, status, CAST(UNIX_TIMESTAMP(modified) AS CHAR), character_set_client, \
+            SELECT db, name, definer, status, CAST(UNIX_TIMESTAMP(modified) AS CHAR) AS altered, character_set_client, \
             collation_connection, db_collation FROM mysql.event";
         let (node, starts, mut state) = (session.node().to_owned(), starts(session).await?, Self::default());
         for row in session.query(STATUS).await?.iter() {
@@ -183,24 +205,8 @@ impl OwnState {
             (state.gtid_slave_pos, state.scheduler_runs) = (row.get(0)?, row.get(1)?);
         }
         for row in events.iter() {
-            let name = format!("{}.{}", quote_name(&row.get::<String>(0)?), quote_name(&row.get::<String>(1)?));
-            let quoted = |column: usize| {
-                Ok::<_, ClusterError>(
-                    row.get::<Option<String>>(column)?.map_or("NULL".to_owned(), |it| quote_text(&it)),
-                )
-            };
-            let keep_charsets_sql = format!(
-                "UPDATE mysql.event SET character_set_client = {}, collation_connection = {}, db_collation = {}, created = created WHERE db = {} AND name = {}",
-                quoted(5)?,
-                quoted(6)?,
-                quoted(7)?,
-                quoted(0)?,
-                quoted(1)?
-            );
-            state.events.insert(
-                name,
-                EventState { definer: row.get(2)?, status: row.get(3)?, altered: row.get(4)?, keep_charsets_sql },
-            );
+            let name = format!("{}.{}", quote_name(&row.get::<String>("db")?), quote_name(&row.get::<String>("name")?));
+            state.events.insert(name, EventState::of(&row)?);
         }
         Ok(state)
     }
@@ -249,13 +255,8 @@ pub(crate) fn takeover(node: &str, then: &OwnStates, now: &OwnStates) -> Option<
     };
     let (then, now) = (links(then), links(now));
     // A connection that was only set up has taken nothing over.
-    let has_run = |link: &Link| {
-        link.reads
-            || link.applies
-            || then
-                .iter()
-                .any(|it| (&it.node, &it.connection) == (&link.node, &link.connection) && it.applied != link.applied)
-    };
+    let has_run =
+        |link: &Link| link.reads || link.applies || link.as_in(&then).is_some_and(|it| it.applied != link.applied);
     let begun = now.iter().find(|link| link.node != node && has_run(link) && link.has_begun_since(&then))?;
     Some(format!("{} has been set to replicate from {}", begun.node, begun.source))
 }

@@ -37,14 +37,23 @@ impl Link {
         })
     }
 
+    /// This connection of this node, as it was `then`.
+    pub(super) fn as_in<'l>(&self, then: &'l [Self]) -> Option<&'l Self> {
+        then.iter().find(|it| it.node == self.node && it.connection == self.connection)
+    }
+
     /// Whether it has been set up, started or pointed to another source since the links were as in `then`.
     pub(super) fn has_begun_since(&self, then: &[Self]) -> bool {
-        let Some(then) = then.iter().find(|it| it.node == self.node && it.connection == self.connection) else {
-            return true;
-        };
+        let Some(then) = self.as_in(then) else { return true };
         let has_applied = self.applies || self.applied != then.applied;
         self.source != then.source || self.reads && !then.reads || has_applied && !then.applies
     }
+}
+
+/// Whether the relay log of a row of [`STATUS`] holds transactions that are not applied.
+pub(super) fn has_backlog(status: &Row<'_>) -> Result<bool, ClusterError> {
+    Ok(status.get::<String>("Master_Log_File")? != status.get::<String>("Relay_Master_Log_File")?
+        || status.get::<u64>("Read_Master_Log_Pos")? != status.get::<u64>("Exec_Master_Log_Pos")?)
 }
 
 /// The links of one node.

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::journal::Journal;
-use super::replication_links::{Link, STATUS, starts};
+use super::replication_links::{Link, STATUS, has_backlog, starts};
 use super::{ClusterError, Row, Session, quote_text};
 
 /// The name of the list in the journal.
@@ -111,9 +111,7 @@ const DROPS_RELAY_LOG: &str = "Its I/O thread stands, and with GTIDs a new start
 
 fn would_drop_relay_log(status: &Row<'_>) -> Result<bool, ClusterError> {
     let text = |column: &str| status.get::<String>(column);
-    let is_applied = text("Master_Log_File")? == text("Relay_Master_Log_File")?
-        && status.get::<u64>("Read_Master_Log_Pos")? == status.get::<u64>("Exec_Master_Log_Pos")?;
-    Ok(text("Using_Gtid")? != "No" && text("Slave_IO_Running")? == "No" && !is_applied)
+    Ok(text("Using_Gtid")? != "No" && text("Slave_IO_Running")? == "No" && has_backlog(status)?)
 }
 
 /// How many SQL threads run on a node. This needs no privilege. The process list would miss one that it shows as "Busy".

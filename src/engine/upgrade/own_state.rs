@@ -65,14 +65,19 @@ pub(super) async fn roles(session: &mut Session) -> Result<NodeRoles, ClusterErr
     let labels = |wanted: fn(&&SourceConnection) -> bool| {
         Vec::from_iter(state.connections.iter().filter(wanted).map(SourceConnection::label))
     };
-    let tables = unreplicated_tables(session).await?.into_iter().map(|table| format!("the rows of {table}"));
-    let relay_logs = labels(|it| it.keeps_relay_log()).into_iter().map(|label| format!("the relay log of {label}"));
     Ok(NodeRoles {
         running: labels(|it| !it.is_stopped()),
         stopped: labels(|it| it.is_stopped()),
         events: state.events.values().filter(|event| event.runs() && state.scheduler_runs).count(),
-        sst_losses: tables.chain(relay_logs).collect(),
+        sst_losses: sst_losses(session, &state).await?,
     })
+}
+
+/// What an SST would discard on the node that has this `state`.
+async fn sst_losses(session: &mut Session, state: &OwnState) -> Result<Vec<String>, ClusterError> {
+    let tables = unreplicated_tables(session).await?.into_iter().map(|table| format!("the rows of {table}"));
+    let with_relay_log = state.connections.iter().filter(|it| it.keeps_relay_log());
+    Ok(tables.chain(with_relay_log.map(|it| format!("the relay log of {}", it.label()))).collect())
 }
 
 impl Runner<'_> {
@@ -114,8 +119,7 @@ impl Runner<'_> {
             self.require(Risk::ReplicationStarts, name, cause)?;
         }
         self.send_locally(name, "STOP ALL SLAVES").await?;
-        held.stopped =
-            self.connector.observe(self.node(name)?, OwnState::read).await.map_err(|error| error.to_string())?;
+        held.stopped = self.own_state(name).await?;
         let folder = held.saved_sources.as_deref().unwrap_or_default();
         if !self.hosts.save_sources(name, &self.datadir(name), folder, own.connections.len()).await.succeeded() {
             held.losses.extend(own.connections.iter().map(|it| format!("the login of {}", it.label())));
@@ -125,10 +129,11 @@ impl Runner<'_> {
 
     async fn read_own_state(&self, name: &str) -> Result<Held, String> {
         let (node, before) = (self.node(name)?, self.own_states(name).await?);
-        let mut losses = self.connector.observe(node, roles).await.map_err(|error| error.to_string())?.sst_losses;
+        let own = &before[name];
+        let losses = self.connector.observe(node, async |session| sst_losses(session, own).await).await;
+        let mut losses = losses.map_err(|error| error.to_string())?;
         let differed: Vec<String> = self.read_note(name, SCHEMA_DIFF_NOTE_KEY).unwrap_or_default();
         losses.extend((!differed.is_empty()).then(|| format!("its own form of {}", list(&differed))));
-        let own = &before[name];
         let mut held = Held { scheduler_runs: own.scheduler_runs, losses, ..Held::default() };
         if own.scheduler_runs || !own.events.is_empty() || !own.connections.is_empty() {
             let next = observe::next_start(self.connector, self.hosts, node).await;
@@ -144,6 +149,10 @@ impl Runner<'_> {
             held.saved_sources = Some(format!("{}.galera-schema", self.datadir(name).trim_end_matches('/')));
         }
         Ok(Held { before, ..held })
+    }
+
+    async fn own_state(&self, name: &str) -> Result<OwnState, String> {
+        self.connector.observe(self.node(name)?, OwnState::read).await.map_err(|error| error.to_string())
     }
 
     /// The states of `name`, and of the other nodes that are up. One that is up and cannot be read may have taken over.
@@ -227,7 +236,12 @@ impl Runner<'_> {
 
     async fn switch_on(&mut self, name: &str, held: &Held) -> Result<(), String> {
         let now = self.own_states(name).await?;
-        for (event, repair) in event_repairs(name, &held.before, &now) {
+        self.restore_events(name, held, &now).await?;
+        self.restore_connections(name, held, &now).await
+    }
+
+    async fn restore_events(&mut self, name: &str, held: &Held, now: &OwnStates) -> Result<(), String> {
+        for (event, repair) in event_repairs(name, &held.before, now) {
             match repair {
                 EventRepair::Alter(sql) => {
                     self.send_locally(name, &sql).await?;
@@ -239,7 +253,7 @@ impl Runner<'_> {
                 ),
             }
         }
-        let heir = scheduler_takeover(name, &held.before, &now).filter(|_| held.scheduler_runs);
+        let heir = scheduler_takeover(name, &held.before, now).filter(|_| held.scheduler_runs);
         if let Some(heir) = heir {
             self.remark(name, format!("Its event scheduler is off, because that of {heir} has taken its events over."));
         }
@@ -247,7 +261,11 @@ impl Runner<'_> {
         if now[name].scheduler_runs != scheduler_runs {
             self.send_locally(name, &format!("SET GLOBAL event_scheduler = {}", u8::from(scheduler_runs))).await?;
         }
-        let (own, successor) = (held.before.get(name).cloned().unwrap_or_default(), takeover(name, &held.before, &now));
+        Ok(())
+    }
+
+    async fn restore_connections(&mut self, name: &str, held: &Held, now: &OwnStates) -> Result<(), String> {
+        let (own, successor) = (held.before.get(name).cloned().unwrap_or_default(), takeover(name, &held.before, now));
         let mut own_now = now[name].clone();
         if held.is_replaced && !own.connections.is_empty() {
             own_now = self.remake_connections(name, held, &own_now).await?;
@@ -302,7 +320,7 @@ impl Runner<'_> {
             }
             self.send_locally(name, &missing.change_master_sql()).await?;
         }
-        self.connector.observe(self.node(name)?, OwnState::read).await.map_err(|error| error.to_string())
+        self.own_state(name).await
     }
 
     async fn compare_connections(&self, name: &str, before: &[&SourceConnection]) -> Result<(), String> {
@@ -310,7 +328,7 @@ impl Runner<'_> {
             return Ok(());
         }
         Wait::new("replication to go on", TRIAL_TIME, Stop::BY_DROP).sit_out().await;
-        let now = self.connector.observe(self.node(name)?, OwnState::read).await.map_err(|error| error.to_string())?;
+        let now = self.own_state(name).await?;
         for before in before {
             let threads = now.connection_like(before).map(SourceConnection::threads).unwrap_or_default();
             if before.threads().iter().zip(threads).any(|(ran, runs)| *ran && !runs) {
