@@ -199,13 +199,16 @@ async fn an_unplanned_fence_notices_writes_during_a_stop() -> Outcome {
         assert_eq!(value(&sandbox, "SELECT COUNT(DISTINCT v) FROM st_stop.t").await?, "2");
         if let Some((sql, words)) = meanwhile {
             node.execute_in("st_stop", sql).await?;
+            let mut resume = vec!["resume"];
             if sql == REPLACED {
                 assert_says(&schema(&sandbox, &["resume", "--yes"]).expect_code(3), &["was made anew"]);
+                resume.push("--accept=pass-over");
             }
-            let stopped = schema(&sandbox, &["resume", "--yes", "--accept", "pass-over"]).expect_code(6);
+            let stopped = schema(&sandbox, &[&resume[..], &["--yes"]].concat()).expect_code(6);
             assert_says(&stopped, &[words, "stood still"]);
             assert!(sql != TRANSFER || stopped.stdout.contains("Triggers named"), "{}", stopped.stdout);
-            wire.finish(&["resume", "--accept", "copied-meanwhile,pass-over"]).await;
+            resume.push("--accept=copied-meanwhile");
+            wire.finish(&resume).await;
         } else {
             wire.finish(&["resume"]).await;
             assert_eq!(value(&sandbox, "SELECT SUM(v) FROM st_stop.t").await?, "12000000");

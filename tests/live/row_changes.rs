@@ -140,7 +140,7 @@ async fn a_wrong_estimate_does_not_pass_the_limit() -> Result<(), Error> {
     loaded(&sandbox, DATABASE, tables).await;
     // No row has that value while the plan is made.
     let ran = apply(&sandbox, "", "UPDATE t SET k = 0; UPDATE t SET n = 1 WHERE k = 0 ORDER BY n").expect_code(6);
-    assert_says(&ran, &["changes 52,000 rows, more than the plan expected", "ORDER BY"]);
+    assert_says(&ran, &["Its transaction changes 52,000 rows, more than the plan expected", "ORDER BY"]);
     assert_eq!(value(&sandbox, "SELECT SUM(n) FROM row_changes.t").await?, "0");
     schema(&sandbox, &["abort", "--yes"]).expect_code(0);
     Ok(())

@@ -39,7 +39,7 @@ pub async fn its_restart_is_foreseen() -> Result<(), Error> {
         &refused,
         &["= gcomm://`", "no.key (ssl_key)", "no_such_option", "provider rejects", "runs on the host of n1"],
     );
-    says(&refused, &["read-only-changes@", "max_connections from `77` to `300`"]);
+    says(&refused, &["--accept can-start@", ",read-only-changes@", "max_connections from `77` to `300`"]);
 
     let wanted = options.replace("evs.keepalive_period=PT0.1S", "evs.keepalive_period=PT0.5S");
     std::fs::write(n1.my_cnf(), format!("{wanted}default_time_zone = +02:00\n")).unwrap();
