@@ -329,7 +329,7 @@ impl Reply {
     }
 
     /// An error of the endpoint's own.
-    pub(super) fn own_error(code: u16, state: &str, failure: Failure) -> Self {
+    pub(crate) fn own_error(code: u16, state: &str, failure: Failure) -> Self {
         let next = failure.next.as_ref().map(|next| format!(" Next: {next}")).unwrap_or_default();
         Self::refusal(code, state, &format!("{}{next}", failure.message)).marked_own(failure, None)
     }

@@ -136,7 +136,7 @@ impl Turn {
     }
 }
 
-/// What the endpoint asks about the size of a transaction.
+/// What the endpoint asks about a transaction.
 pub enum Weighing {
     /// The size of a table; `None` if the node has none of that name.
     Size(TableName, oneshot::Sender<Option<TableSize>>),
@@ -144,6 +144,10 @@ pub enum Weighing {
     Rows(u32, oneshot::Sender<Option<u64>>),
     /// A commit stalls the cluster. An error forbids it.
     Stall(Stall, oneshot::Sender<Reply>),
+    /// How many commits the node has replayed.
+    Replays(oneshot::Sender<u64>),
+    /// A transaction has committed that began at this count of replays. An error says that it may be lost.
+    Committed { replays: u64, answer: oneshot::Sender<Reply> },
 }
 
 /// A completed statement that has come again, and is in doubt.
@@ -221,6 +225,8 @@ pub struct Change {
     pub settles: Vec<EarlyCommit>,
     /// The announced row changes of that transaction.
     pub commits: Vec<Committed>,
+    /// The node's count of replays from before that transaction's updates, if a replay could lose it.
+    pub replays: Option<u64>,
     /// The session is not in autocommit mode, so the client expects that it can roll a row change back.
     pub expects_rollback: bool,
     pub occasion: Occasion,

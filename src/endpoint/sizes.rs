@@ -22,6 +22,8 @@ pub struct TableSize {
     pub(crate) has_triggers: bool,
     /// Foreign keys refer to it.
     pub(crate) has_children: bool,
+    /// It has a parent, and a key under which Galera does not certify a cascade.
+    pub(crate) hides_cascades: bool,
     /// Its engine is not InnoDB.
     pub(crate) ignores_rollback: bool,
 }

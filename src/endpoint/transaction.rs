@@ -100,6 +100,8 @@ pub(super) struct Transaction {
     pub(super) uncounted_time: Duration,
     /// It is the endpoint's own, around one statement in autocommit mode.
     pub(super) is_held: bool,
+    /// The node's count of replays from before its first statement that a replay could lose.
+    pub(super) replays: Option<u64>,
     /// Why its first statement is about to go to the engine.
     pub(super) occasion: super::Occasion,
     /// How the running statement ends the transaction, if it succeeds. With AND CHAIN or BEGIN, the status does not show an end.
@@ -133,11 +135,21 @@ impl Transaction {
             Intent::Rows | Intent::Bulk(_) | Intent::Call => self.has_written = true,
             Intent::Savepoint => self.has_savepoint = true,
             // It is unknown what of the transaction stays.
-            Intent::PartialRollback => self.writes.iter_mut().for_each(|it| it.doubt = Some(Doubt::Unconfirmed)),
+            Intent::PartialRollback => self.cast_doubt(),
             Intent::Rollback => self.ending = Some(End::RolledBack),
             Intent::Commit | Intent::Begin | Intent::Lock => self.ending = Some(End::Committed),
             _ => {}
         }
+    }
+
+    /// Has the tool's next start ask before it skips or repeats a row change of this transaction.
+    pub(super) fn cast_doubt(&mut self) {
+        self.writes.iter_mut().for_each(|write| write.doubt = Some(Doubt::Unconfirmed));
+    }
+
+    /// Whether the statement that has just succeeded has committed it.
+    pub(super) fn has_committed(&self, status: Status) -> bool {
+        self.ending.map_or(!status.in_transaction, |end| end == End::Committed)
     }
 
     /// Takes the rows that a ROLLBACK TO undoes out of the write set.
@@ -156,7 +168,7 @@ impl Transaction {
 
     /// Empties the write set, after a rollback that the client's statement outlives.
     pub(super) fn forget_rows(&mut self) {
-        (self.write_set, self.uncounted_time) = Default::default();
+        (self.write_set, self.uncounted_time, self.replays) = Default::default();
     }
 
     /// The stall that a commit now would cause, unless it is announced. From now on it counts as that.

@@ -31,6 +31,8 @@ pub(super) struct Weighed {
     pub(super) is_temporary: bool,
     /// A rollback undoes it. A temporary table may have any engine.
     pub(super) can_be_rolled_back: bool,
+    /// It may update rows that a cascade on another node deletes unseen.
+    pub(super) may_be_lost: bool,
     sent_bytes: u64,
 }
 
@@ -53,6 +55,8 @@ impl Client {
         let is_temporary = self.may_have_temporary_tables && lasting.is_empty() && !shape.changed.is_empty();
         let can_be_rolled_back =
             lasting.iter().filter(|(_, size)| !size.ignores_rollback).count() == shape.changed.len();
+        let may_be_lost = shape.extent == Extent::Program
+            || lasting.iter().any(|(_, size)| size.has_triggers || size.hides_cascades && shape.may_update);
         let (table, size) = lasting.into_iter().max_by_key(|(_, size)| size.row.bytes(1)).unzip();
         Ok(Weighed {
             shape,
@@ -60,6 +64,7 @@ impl Client {
             size: size.unwrap_or_default(),
             is_temporary,
             can_be_rolled_back,
+            may_be_lost,
             sent_bytes: sent_bytes as u64,
         })
     }
@@ -75,7 +80,7 @@ impl Client {
         size
     }
 
-    async fn ask_engine<T>(&self, request: impl FnOnce(oneshot::Sender<T>) -> Weighing) -> Option<T> {
+    pub(super) async fn ask_engine<T>(&self, request: impl FnOnce(oneshot::Sender<T>) -> Weighing) -> Option<T> {
         let (answer, answered) = oneshot::channel();
         self.shared.requests.send(Request::Weigh(request(answer))).ok()?;
         timeout(ANSWERED_WITHIN, answered).await.ok()?.ok()

@@ -10,6 +10,7 @@ mod prepared;
 mod pump;
 mod query;
 mod refusals;
+mod replays;
 mod row_change;
 mod session_bound;
 mod trial;

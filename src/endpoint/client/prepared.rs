@@ -47,6 +47,7 @@ impl Client {
         let Some(reply) = self.run_prepared(message, &text, database, &mut number).await? else {
             return self.relay_statement(message).await;
         };
+        let reply = self.unless_commit_is_lost(reply, &mut number).await?;
         let values = message.payload.get(HEAD_BYTES..).unwrap_or_default();
         self.note_outcome(&text, values, &reply).await?;
         self.after_statement(reply.error.is_some()).await;

@@ -109,7 +109,8 @@ impl Client {
                 None => {
                     self.journal_commit_intent(expected.as_ref(), asked).await;
                     let reply = self.run(part, asked.clone(), executed.clone(), &mut number).await?;
-                    self.note_write_outcome(expected, reply).await?
+                    let reply = self.note_write_outcome(expected, reply).await?;
+                    self.unless_commit_is_lost(reply, &mut number).await?
                 }
             };
             if let Some((refusal, (next, asked))) = reply.refusal.as_mut().zip(parts.get(at + 1)) {
@@ -175,6 +176,7 @@ impl Client {
         let may_repeat = self.handling(part.is_utf8(), 0).await == Handling::Repeat;
         if may_repeat && asked == Intent::Call && replaced.is_none() && self.shared.throwaway.is_none() {
             self.announce_unreadable().await;
+            self.note_replays().await;
             let reply = self.run_change(part.text, true, number).await?;
             self.track_session_effects(part.text, &asked);
             return Ok(reply);

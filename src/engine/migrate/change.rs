@@ -10,12 +10,12 @@ use super::shortcut::Shortcut;
 use super::sources::Care;
 use super::statement_plan::{plan_alone, request_for, warnings_of};
 use super::tool_session::{ClientAccount, ToolSession, broken_session_failure, optimize_table_reply};
-use super::{Migration, unreplicated_names, without_run};
+use super::{Migration, lost_commit, unreplicated_names, without_run};
 use crate::consent::{Question, Risk};
 use crate::ddl::Reason;
 use crate::ddl::ast::Kind;
-use crate::endpoint::run_once::{Stop, Verdict};
-use crate::endpoint::{Change, Committed, Endpoint, Reply};
+use crate::endpoint::run_once::{Doubt, Stop, Verdict};
+use crate::endpoint::{Change, Committed, Endpoint, Reply, Write};
 use crate::engine::Signals;
 use crate::engine::apply::context::tool_request::{ClientSession, ToolRequest};
 use crate::engine::apply::safeguard::speller;
@@ -81,6 +81,13 @@ impl Migration<'_> {
             Ok(session) => session,
             Err(refused) => return Ok(refused),
         };
+        if let Some(replays) = change.replays
+            && let Some(objection) = Box::pin(lost_commit::objection(self.connector, endpoint.node(), replays)).await
+        {
+            let in_doubt = |write: &Write| Write { doubt: Some(Doubt::Unconfirmed), ..write.clone() };
+            self.record_writes(change.writes.iter().map(in_doubt).collect(), endpoint).await;
+            return Ok(objection);
+        }
         self.record_writes(change.writes.clone(), endpoint).await;
         self.sources.committed(&change.commits).await;
         self.settle(&change.settles).await;

@@ -57,6 +57,7 @@ mod empty_tables;
 mod history;
 mod interrupted;
 mod locks;
+mod lost_commit;
 mod never_ran;
 mod primary_key;
 mod question;

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use super::lost_commit::{self, IS_UNCERTIFIED_KEY};
 use super::question::{Inquiry, Terms};
 use super::record::Entry;
 use super::refusal::{self, ClientError};
@@ -33,6 +34,13 @@ impl Migration<'_> {
             }
             Weighing::Rows(thread, client) => {
                 let _ = client.send(rows_changed_by(self.connector, endpoint.node(), thread).await);
+            }
+            Weighing::Replays(client) => {
+                let _ = client.send(lost_commit::replays(self.connector, endpoint.node()).await.unwrap_or(0));
+            }
+            Weighing::Committed { replays, answer } => {
+                let objection = lost_commit::objection(self.connector, endpoint.node(), replays).await;
+                let _ = answer.send(objection.unwrap_or_else(Reply::done));
             }
             Weighing::Stall(stall, client) => {
                 // A service needs the lease for its journal.
@@ -104,17 +112,20 @@ pub(super) fn open_question(stall: &Stall, terms: &Terms, policy: &Policy) -> Op
 
 /// The size of a table or a view; `None` if the node has none of that name.
 pub(super) async fn size_of(connector: &Connector, node: &Node, table: &TableName) -> Option<TableSize> {
-    const COLUMNS: &str = "SELECT LOWER(column_name), column_key FROM information_schema.columns \
-                           WHERE table_schema = ? AND table_name = ?";
+    let columns_sql = format!(
+        "SELECT LOWER(column_name), column_key, {IS_UNCERTIFIED_KEY} FROM information_schema.columns \
+         WHERE table_schema = ? AND table_name = ?"
+    );
     let look = async |session: &mut Session| -> Result<_, ClusterError> {
-        let columns = session.query_with(COLUMNS, (&table.database, &table.table)).await?;
+        let columns = session.query_with(&columns_sql, (&table.database, &table.table)).await?;
         if columns.is_empty() {
             return Ok(None);
         }
-        let mut key = Vec::new();
+        let (mut key, mut is_uncertified) = (Vec::new(), false);
         for column in columns.iter() {
             if column.get::<String>(1)? == "PRI" {
                 key.push(column.get(0)?);
+                is_uncertified |= column.get::<bool>(2)?;
             }
         }
         let seen = tables(session, Tables::Named(std::slice::from_ref(table))).await?;
@@ -124,6 +135,7 @@ pub(super) async fn size_of(connector: &Connector, node: &Node, table: &TableNam
             key,
             has_triggers: !facts.triggers.is_empty(),
             has_children: !facts.referred_by.is_empty(),
+            hides_cascades: is_uncertified && !facts.refers_to.is_empty(),
             ignores_rollback: facts.engine.as_deref() != Some("InnoDB"),
         })))
     };

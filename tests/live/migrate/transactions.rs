@@ -1,10 +1,12 @@
 //! The tool's transactions are its own. The test is the tool here, and sends the statements that the frameworks send.
 
+use std::cell::Cell;
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
+use std::time::Duration;
 
-use galera_schema::sandbox::{Error, Node, Sandbox};
+use galera_schema::sandbox::{Error, Node, Options, Sandbox, Scoped};
 use mysql_async::consts::StatusFlags;
 use mysql_async::prelude::Queryable;
 use mysql_async::{ChangeUserOpts, Conn, OptsBuilder};
@@ -18,6 +20,7 @@ use crate::support::{Ran, Test, all_caught_up, database, program, shared, until}
 pub fn tests() -> Vec<Test> {
     vec![
         test!(Quick, a_conflict_in_a_transaction_reaches_the_tool),
+        test!(Full, a_commit_that_the_server_loses_is_not_acknowledged),
         test!(Quick, only_a_whole_transaction_is_repeated),
         test!(Quick, a_repetition_without_autocommit_is_an_early_commit),
         test!(Quick, a_savepoint_begins_a_transaction),
@@ -154,6 +157,68 @@ async fn a_conflict_in_a_transaction_reaches_the_tool() -> Result<(), Error> {
     deploy.exit(0).expect_code(0);
     let left = "SELECT CONCAT(v, ' ', (SELECT COUNT(*) FROM tx_conflict.u)) FROM tx_conflict.t WHERE id = 1";
     assert_eq!(value(&sandbox, left).await?, format!("{writes} 0"));
+    Ok(())
+}
+
+/// Clients on another node delete parents, while the tool updates all children. Each of its commits adds 1 to the row that stays.
+async fn a_commit_that_the_server_loses_is_not_acknowledged() -> Result<(), Error> {
+    const ERROR_DURING_COMMIT: u16 = 1180;
+    const UPDATE: &str = "UPDATE t SET v = v + 1";
+    let sandbox = Scoped::up("lost-commit", &Options::default()).await?;
+    for (at, (key, values, statements)) in [
+        ("UUID", "UUID()", &["BEGIN", UPDATE, "COMMIT"][..]),
+        ("CHAR(9) CHARSET utf8mb4", "CONCAT(_utf8mb4 0xC3BC, seq)", &[UPDATE]),
+        ("INET6", "CONCAT('2001::', HEX(seq))", &["BEGIN", UPDATE, "DROP TABLE IF EXISTS absent"]),
+        ("UUID", "UUID()", &["CALL add_one()"]),
+        ("INT", "seq", &["BEGIN", UPDATE, "COMMIT"]),
+    ]
+    .into_iter()
+    .enumerate()
+    {
+        let name = format!("lost_{at}");
+        let tables = format!(
+            "CREATE DATABASE {name}; USE {name}; CREATE TABLE p (id INT PRIMARY KEY); INSERT p SELECT seq FROM seq_0_to_400;
+             CREATE TABLE t (id {key} PRIMARY KEY, p INT, v INT, FOREIGN KEY (p) REFERENCES p (id) ON DELETE CASCADE);
+             INSERT t SELECT {values}, seq, 0 FROM seq_0_to_400; CREATE PROCEDURE add_one() {UPDATE}"
+        );
+        sandbox.nodes()[0].execute(&tables).await?;
+        all_caught_up(&sandbox).await;
+        let deploy = Deploy::start(&sandbox, &name, &[]);
+        let mut tool = deploy.session(&[]).await;
+        let mut client = own_and_other_node(&sandbox, &mut tool).await.1.connect().await?;
+        let (mut acknowledged, mut in_doubt, has_ended) = (0, 0, Cell::new(false));
+        let deletes = async {
+            for id in (1..=400).take_while(|_| !has_ended.get()) {
+                error_code(client.query_drop(format!("DELETE FROM {name}.p WHERE id = {id}")).await);
+                tokio::time::sleep(Duration::from_millis(15)).await;
+            }
+            has_ended.set(true);
+        };
+        let updates = async {
+            while !has_ended.get() {
+                let mut error = None;
+                for sql in statements {
+                    error = if error.is_some() { error } else { error_code(tool.query_drop(*sql).await) };
+                }
+                match error {
+                    None => acknowledged += 1,
+                    Some(ERROR_DURING_COMMIT) => in_doubt += 1,
+                    Some(_) => send(&mut tool, &["ROLLBACK"]).await,
+                }
+                has_ended.set(has_ended.get() || in_doubt == 3);
+            }
+        };
+        tokio::join!(deletes, updates);
+        drop(tool);
+        let ended = deploy.exit(0);
+        let kept: u32 = value(&sandbox, &format!("SELECT v FROM {name}.t WHERE p = 0")).await?.parse().unwrap();
+        eprintln!("    {key}, {statements:?}: {acknowledged} acknowledged, {in_doubt} in doubt, {kept} kept");
+        assert!((acknowledged..=acknowledged + in_doubt).contains(&kept), "{key}, {statements:?}");
+        assert!(key != "INT" || in_doubt == 0 && acknowledged > 0, "a sound key has raised a doubt");
+        if in_doubt > 0 {
+            assert_says(&ended.expect_code(7), &["This commit may be lost"]);
+        }
+    }
     Ok(())
 }
 
