@@ -134,6 +134,7 @@ impl Command {
             last: Vec::new(),
             notes,
             down: Vec::new(),
+            services: Vec::new(),
         })
     }
 

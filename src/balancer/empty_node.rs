@@ -7,6 +7,9 @@ use super::idle::{Client, Next, POLL_INTERVAL, Proof, Rules, by_user_and_host};
 use super::{Error, Fleet, FleetSaved, Pending, Trouble, Watch};
 use crate::plan::AfterDrainTimeout;
 
+/// How often the services of a node are looked at while its sessions leave.
+const SERVICES_INTERVAL: Duration = Duration::from_secs(1);
+
 /// The clients of one node, by its own process list. The caller knows the node; this room does not.
 pub trait Clients: Send {
     /// Every connection of a client: all but the node's own threads, replication, monitors and this program.
@@ -68,7 +71,12 @@ impl Fleet {
         let mut unseen = None;
         let mut shut = false;
         let mut reported = None;
+        let mut services_seen = started;
         loop {
+            if services_seen.elapsed() > SERVICES_INTERVAL {
+                self.check_services_go_on().await?;
+                services_seen = tokio::time::Instant::now();
+            }
             let watch = match self.watch(saved).await {
                 Ok(watch) => {
                     unseen = None;

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::contract::check_services_can_spare;
 use super::{
     Absence, Balancer, Client, Error, Hazards, Kept, Pending, Route, SavedState, Traffic, Trouble, View, Watch,
 };
@@ -20,7 +21,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 pub(super) const UNREACHABLE_GRACE: Duration = Duration::from_secs(10);
 
 /// Asks again while the balancer is out of reach, for [`UNREACHABLE_GRACE`] at most. Only for what may be repeated.
-async fn retry_while_unreachable<'a, T>(mut ask: impl FnMut() -> Pending<'a, T>) -> Result<T, Error> {
+pub(super) async fn retry_while_unreachable<'a, T>(mut ask: impl FnMut() -> Pending<'a, T>) -> Result<T, Error> {
     let started = tokio::time::Instant::now();
     loop {
         match ask().await {
@@ -44,7 +45,7 @@ pub type Permit = Arc<dyn Fn() -> Pin<Box<dyn Future<Output = bool> + Send>> + S
 ///
 /// A method that asks the balancers fails if one of them cannot be seen, unless it returns a result for each.
 pub struct Fleet {
-    balancers: Vec<Box<dyn Balancer>>,
+    pub(super) balancers: Vec<Box<dyn Balancer>>,
     /// Some clients bypass every balancer that this tool can control.
     unguarded: bool,
     min_serving: usize,
@@ -53,6 +54,8 @@ pub struct Fleet {
     /// Drains that were set again while another balancer could not be seen.
     unreported: Mutex<Vec<String>>,
     permit: Option<Permit>,
+    /// The services that worked with the node before its drain, each with the label of its balancer.
+    pub(super) services_of_drained_node: Mutex<Vec<(String, String)>>,
 }
 
 /// What was found in all balancers before one node was drained. It goes into the journal before the drain begins.
@@ -90,7 +93,15 @@ impl FleetSaved {
 
 impl Fleet {
     pub(super) fn new(balancers: Vec<Box<dyn Balancer>>, unguarded: bool, min_serving: usize) -> Self {
-        Self { balancers, unguarded, min_serving, gone: Vec::new(), unreported: Mutex::default(), permit: None }
+        Self {
+            balancers,
+            unguarded,
+            min_serving,
+            gone: Vec::new(),
+            unreported: Mutex::default(),
+            permit: None,
+            services_of_drained_node: Mutex::default(),
+        }
     }
 
     /// What somebody has to consent to (`no-balancer`) when no balancer, or not every one, can be told to
@@ -389,9 +400,12 @@ impl Fleet {
 
     /// Like [`Fleet::remember_with_standby`], without counting the nodes that go on serving.
     pub(crate) async fn capture(&self, node: &str, standby: Option<&str>) -> Result<FleetSaved, Error> {
+        self.check_layouts().await?;
         let mut balancers = BTreeMap::new();
         for balancer in &self.balancers {
             let state = retry_while_unreachable(|| balancer.remember_with_standby(node, standby)).await?;
+            let view = retry_while_unreachable(|| balancer.observe_settled()).await?;
+            check_services_can_spare(&view, node, standby.is_some())?;
             balancers.insert(balancer.label().to_owned(), state);
         }
         Ok(FleetSaved { node: node.to_owned(), balancers, had_read_only: false })
@@ -453,7 +467,7 @@ impl Fleet {
         for balancer in &self.balancers {
             self.require_min_serving(&retry_while_unreachable(|| balancer.observe_settled()).await?, node)?;
         }
-        Ok(())
+        self.check_services_go_on().await
     }
 
     fn require_min_serving(&self, view: &View, node: &str) -> Result<(), Error> {
@@ -576,8 +590,10 @@ impl Fleet {
     /// counted, and [`Fleet::wait_until_empty`] waits for them.
     ///
     /// # Errors
-    /// As [`Fleet::watch`] and [`Fleet::shut`], and [`Trouble::NotObeyed`] when a session is there although every drain held.
+    /// As [`Fleet::check_services_go_on`], [`Fleet::watch`] and [`Fleet::shut`], and [`Trouble::NotObeyed`] when a session is there
+    /// although every drain held.
     pub async fn still_empty(&self, saved: &mut FleetSaved) -> Result<Watch, Error> {
+        self.check_services_go_on().await?;
         let watch = retry_while_unreachable(|| Box::pin(self.watch(saved))).await?;
         match watch.sessions {
             None | Some(0) => {
@@ -623,7 +639,10 @@ impl Fleet {
 
     /// Whether a node that was given back is closed again by what [`Fleet::shut`] had set: a balancer that is reloaded may take
     /// the state of its servers from a file that was written meanwhile.
-    pub(crate) async fn is_shut_again(&self, saved: &FleetSaved) -> Result<bool, Error> {
+    ///
+    /// # Errors
+    /// When a balancer cannot be seen.
+    pub async fn is_shut_again(&self, saved: &FleetSaved) -> Result<bool, Error> {
         for balancer in &self.balancers {
             if balancer.is_shut(&saved.node, self.state(balancer.as_ref(), saved)?).await? {
                 return Ok(true);
@@ -666,7 +685,10 @@ impl Fleet {
                         first = Some(error.left(left));
                     }
                     None => first = Some(error),
-                    Some(first) => first.left.push(failed_admit_note(saved, &error, &first.message)),
+                    Some(first) => {
+                        first.left.push(failed_admit_note(saved, &error, &first.message));
+                        first.left.extend(error.left);
+                    }
                 }
             }
         }
@@ -730,7 +752,7 @@ impl Fleet {
         retry_while_unreachable(|| admit(balancer, &saved.node, state)).await
     }
 
-    fn state<'a>(&self, balancer: &dyn Balancer, saved: &'a FleetSaved) -> Result<&'a SavedState, Error> {
+    pub(super) fn state<'a>(&self, balancer: &dyn Balancer, saved: &'a FleetSaved) -> Result<&'a SavedState, Error> {
         saved.balancers.get(balancer.label()).ok_or_else(|| {
             Error::new(
                 Trouble::Settings,

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use tokio_rustls::rustls::{self, CertificateError};
 use ureq::tls::{Certificate, PemItem, TlsConfigBuilder, parse_pem};
 
 pub(super) fn agent(tls: TlsConfigBuilder, timeout: Duration) -> ureq::Agent {
@@ -14,6 +15,28 @@ pub(super) fn agent(tls: TlsConfigBuilder, timeout: Duration) -> ureq::Agent {
         .tls_config(tls.unversioned_rustls_crypto_provider(crate::ciphers::provider()).build())
         .build()
         .into()
+}
+
+/// Why the server's certificate is not trusted, if that is the error. Asking again does not help then.
+pub(super) fn certificate_fault(error: &ureq::Error) -> Option<String> {
+    let tls = match error {
+        ureq::Error::Rustls(error) => error,
+        ureq::Error::Io(error) => error.get_ref()?.downcast_ref()?,
+        _ => return None,
+    };
+    let rustls::Error::InvalidCertificate(fault) = tls else { return None };
+    Some(match fault {
+        CertificateError::UnknownIssuer | CertificateError::BadSignature => {
+            "It is signed by an authority that is not configured here.".to_owned()
+        }
+        // rustls passes this on from a crate of its own, without a type.
+        CertificateError::Other(other) if other.to_string().contains("CaUsedAsEndEntity") => {
+            "It is marked as an authority's own (CA:TRUE), as `openssl req -x509` does by default. Make it again, with \
+             `-addext basicConstraints=critical,CA:FALSE`."
+                .to_owned()
+        }
+        other => format!("TLS says: {other}."),
+    })
 }
 
 /// Every certificate of a PEM file.

@@ -1,7 +1,7 @@
 //! The load balancers in front of the cluster: what they say of a node, how it is drained, and how it comes back.
 //!
 //! [`Fleet`] is the entry point: all balancers of the configuration together. There is one file or folder for each
-//! kind, and all of them keep the rules of the [`Balancer`] trait. What was found is remembered *before* anything is
+//! kind, behind the trait [`Balancer`], and `contract.rs` has the rules that hold for all. What was found is remembered *before* anything is
 //! changed ([`Balancer::remember`]), in a form that goes into the journal, so that another process can put it back.
 //! Every call is set, read back and compared.
 //!
@@ -20,12 +20,12 @@
 //! (`shutdown sessions server`).
 //!
 //! MaxScale applies a change at its monitor's next tick, and the last request wins. So `clear` is always sent on return. An empty
-//! server goes into maintenance, because galeramon could make a drained one the master. A MaxScale whose shared configuration is
-//! out of sync is asked again for up to 15 s.
+//! server goes into maintenance, because galeramon could make a drained one the master.
 //!
 //! A session counts as pinned if ProxySQL's process list shows it on the node at every look.
 
 mod command;
+mod contract;
 mod discover;
 mod empty_node;
 mod error;
@@ -57,7 +57,7 @@ pub use fleet::{Fleet, FleetSaved, Permit};
 pub(crate) use idle::by_user_and_host;
 pub use idle::{Client, Next, Proof, Rules};
 pub use kubernetes::{context_of, nodes_of};
-pub use view::{BalancerEntry, DownServer, NodeView, Route, Standing, Traffic, View};
+pub use view::{BalancerEntry, DownServer, NodeView, Route, Service, Standing, Traffic, View};
 
 /// Every address of every node, `IP:PORT`.
 type Addresses = BTreeMap<String, Vec<String>>;
@@ -104,6 +104,11 @@ pub trait Balancer: Send + Sync {
     /// is the view by which a run decides whether to stop.
     fn observe_settled(&self) -> Pending<'_, View> {
         self.observe()
+    }
+
+    /// The setting that keeps its layout off the list of those on which a real one has passed the tests. Changes nothing.
+    fn unknown_layout(&self) -> Pending<'_, Option<UnknownLayout>> {
+        Box::pin(async { Ok(None) })
     }
 
     /// Where the balancer's clients are; `None` when it cannot tell. Changes nothing.
@@ -172,6 +177,12 @@ pub trait Balancer: Send + Sync {
         Box::pin(async move { Ok(saved.clone()) })
     }
 
+    /// Keeps new sessions away from the places that another node must give up when it takes the role of the node in `saved`. Returns
+    /// the sessions that are left there. What it changes ends by itself.
+    fn release_heir<'a>(&'a self, _saved: &'a SavedState) -> Pending<'a, u64> {
+        Box::pin(async { Ok(0) })
+    }
+
     /// Keeps new sessions away from `node`, reads that back, and keeps away whatever would undo it.
     fn drain<'a>(&'a self, node: &'a str, saved: &'a SavedState) -> Pending<'a, ()>;
 
@@ -196,7 +207,7 @@ pub trait Balancer: Send + Sync {
         Box::pin(async { Ok(None) })
     }
 
-    /// Whether the node is closed by [`Balancer::shut`], and not by somebody else.
+    /// Whether a restart has closed a returned node again as the run had, and not somebody else.
     fn is_shut<'a>(&'a self, _node: &'a str, _saved: &'a SavedState) -> Pending<'a, bool> {
         Box::pin(async { Ok(false) })
     }
@@ -234,6 +245,20 @@ pub enum SavedState {
     Kubernetes(kubernetes::BeforeDrain),
     /// What a script said.
     Command(command::BeforeDrain),
+}
+
+/// A setting with which no drain is known to be safe.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct UnknownLayout {
+    /// The setting and its harm, in sentences.
+    pub setting: String,
+    pub remedy: String,
+}
+
+impl UnknownLayout {
+    fn new(setting: impl Into<String>, remedy: impl Into<String>) -> Self {
+        Self { setting: setting.into(), remedy: remedy.into() }
+    }
 }
 
 /// What happens to a node in its turn.

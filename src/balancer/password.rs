@@ -1,7 +1,7 @@
-//! A password or token that is fetched when it is needed first, and once.
+//! A password or token that is fetched when it is needed first, and again when it has run out.
 
 use secrecy::SecretString;
-use tokio::sync::OnceCell;
+use tokio::sync::{Mutex, OnceCell};
 
 use super::{Error, Trouble};
 use crate::config::PasswordSource;
@@ -10,12 +10,12 @@ use crate::config::PasswordSource;
 #[derive(Debug)]
 pub(super) struct Password {
     source: PasswordSource,
-    value: OnceCell<Option<SecretString>>,
+    value: Mutex<OnceCell<Option<SecretString>>>,
 }
 
 impl Password {
     pub(super) fn new(source: PasswordSource) -> Self {
-        Self { source, value: OnceCell::new() }
+        Self { source, value: Mutex::default() }
     }
 
     /// The password of `who` for the balancer `label`; `None` when there is none.
@@ -28,6 +28,15 @@ impl Password {
                 .map_err(|error| Error::new(Trouble::Settings, label, format!("The password was lost: {error}.")))?
                 .map_err(|error| Error::new(Trouble::Settings, label, error.to_string()))
         };
-        self.value.get_or_try_init(fetch).await.cloned()
+        self.value.lock().await.get_or_try_init(fetch).await.cloned()
+    }
+
+    /// Forgets a value that was refused. Returns whether its source may have another one by now.
+    pub(super) async fn renew(&self) -> bool {
+        let is_renewable = matches!(self.source, PasswordSource::File(_) | PasswordSource::Command(_));
+        if is_renewable {
+            self.value.lock().await.take();
+        }
+        is_renewable
     }
 }

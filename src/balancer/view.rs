@@ -13,8 +13,10 @@ pub struct Traffic {
     pub connections: Option<BTreeMap<String, u64>>,
     /// How the balancer chooses the writer, if it sends writes to one node.
     pub failover: Option<Failover>,
-    /// The balancer ends its connections with a drained node itself, whatever its clients do.
-    pub moves_sessions: bool,
+    /// Its sessions share its connections, so it leaves a drained node by itself. Otherwise an open session stays where it is.
+    pub shares_connections: bool,
+    /// It tells the writer from the readers, and sends the writes of open sessions to a new writer.
+    pub follows_roles: bool,
 }
 
 impl Traffic {
@@ -35,7 +37,12 @@ impl Traffic {
             }
             (one, other) => one.or(other),
         };
-        Self { connections, failover, moves_sessions: self.moves_sessions || other.moves_sessions }
+        Self {
+            connections,
+            failover,
+            shares_connections: self.shares_connections || other.shares_connections,
+            follows_roles: self.follows_roles || other.follows_roles,
+        }
     }
 
     /// Whether a standby has clients that belong with the writer. They come back to it when the standby is drained.
@@ -91,6 +98,29 @@ pub struct View {
     /// The servers beside the nodes that get no sessions. They may be nodes that are away.
     #[serde(skip)]
     pub down: Vec<DownServer>,
+    /// Empty where the balancer cannot tell.
+    #[serde(skip)]
+    pub services: Vec<Service>,
+}
+
+/// What clients of a balancer rely on: a backend, a host group or a service.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Service {
+    /// In the balancer's words: `backend galera`.
+    pub name: String,
+    /// The servers that take its sessions, now or as backups. A node stands here under its own name.
+    pub serving: Vec<String>,
+    /// It writes to the server that has the writer's role, and none of these has it.
+    pub lacks_writer: bool,
+    /// A monitor gives it each node that loses its `read_only`.
+    pub follows_read_only: bool,
+}
+
+impl Service {
+    /// What its clients wait for in vain.
+    pub(super) fn lack(&self) -> Option<&'static str> {
+        if self.serving.is_empty() { Some("its last server") } else { self.lacks_writer.then_some("its writer") }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -79,7 +79,7 @@ pub(crate) fn staying_clients_finding(
         None => ("pools", nodes.join(", ")),
     };
     let is_forced = plan.wanted == Override::Rsu;
-    let advice = format!("{advice}{}", if is_forced { " `--method shadow-table` needs no drain." } else { "" });
+    let advice = format!("{}{advice}", if is_forced { "`--method shadow-table` needs no drain. " } else { "" });
     let finding = if is_proven {
         let saw = format!("{count} connection(s) have stayed on {place} for {seconds} s (drain_timeout): {who}.");
         Finding::new(check, Verdict::Failed, format!("{saw} A roll would stop there."), advice)

@@ -26,7 +26,7 @@ impl HaProxy {
         Ok(Traffic {
             connections: Some(connections).filter(|counted| counted.len() == self.servers.len()),
             failover: active.map(|active| Failover { active, ranking }),
-            moves_sessions: false,
+            ..Traffic::default()
         })
     }
 

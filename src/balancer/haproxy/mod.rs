@@ -27,8 +27,8 @@ use socket::Socket;
 use tables::{Server, admin};
 
 use super::{
-    Balancer, BalancerEntry, DownServer, Error, NodeView, Pending, Route, SavedState, Standing, Traffic, Trouble, View,
-    Watch,
+    Balancer, BalancerEntry, DownServer, Error, NodeView, Pending, Route, SavedState, Service, Standing, Traffic,
+    Trouble, View, Watch,
 };
 use crate::config::Address;
 
@@ -262,7 +262,15 @@ impl HaProxy {
             last: Vec::new(),
             notes,
             down,
+            services: self.backends.iter().map(|backend| self.service(backend, servers)).collect(),
         })
+    }
+
+    fn service(&self, backend: &str, servers: &[Server]) -> Service {
+        let usable = servers.iter().filter(|server| server.backend == backend && standing(server).is_usable());
+        let node_of = |server: &Server| self.servers.keys().find(|node| self.is_server_of_node(node, server)).cloned();
+        let serving = usable.map(|server| node_of(server).unwrap_or_else(|| server.full_name())).collect();
+        Service { name: format!("backend {backend}"), serving, ..Service::default() }
     }
 
     /// Sends a command that changes something. Blank is success; every other answer is an error.
@@ -310,21 +318,6 @@ impl HaProxy {
     async fn capture_before_drain(&self, node: &str) -> Result<BeforeDrain, Error> {
         let (_, _, servers) = self.current_servers().await?;
         let places = self.servers_of_node(node, &servers)?;
-        for place in &places {
-            let others = servers
-                .iter()
-                .filter(|other| other.backend == place.backend && other.name != place.name)
-                .any(|other| standing(other).is_usable());
-            if standing(place).is_usable() && !others {
-                return Err(self.error(
-                    Trouble::Refused,
-                    format!(
-                        "{}/{} is the last server of backend {} that takes sessions; it is not drained.",
-                        place.backend, place.name, place.backend
-                    ),
-                ));
-            }
-        }
         Ok(BeforeDrain {
             servers: places.into_iter().map(|server| FoundServer::now(server, self.name_of(node))).collect(),
         })

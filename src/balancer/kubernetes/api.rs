@@ -11,6 +11,7 @@ use tokio::task::spawn_blocking;
 
 use super::login::Login;
 use super::objects::{List, Metadata};
+use crate::balancer::https::certificate_fault;
 use crate::balancer::{Error, Trouble};
 use crate::config;
 
@@ -152,7 +153,13 @@ impl Api {
             let text = response.body_mut().with_config().limit(MAX_ANSWER_BYTES).read_to_string()?;
             Ok::<_, ureq::Error>((response.status().as_u16(), text))
         });
-        flatten_join_result(answer.await).map_err(|why| {
+        let answer = answer.await;
+        if let Ok(Err(error)) = &answer
+            && let Some(fault) = certificate_fault(error)
+        {
+            return Err(self.error(Trouble::Settings, format!("The certificate of {server} is not trusted. {fault}")));
+        }
+        flatten_join_result(answer).map_err(|why| {
             self.error(Trouble::Unreachable, format!("The API server {server} does not answer: {why}.")).hint(
                 self.ignored_fields_note().unwrap_or_else(|| "Try again when `kubectl get pods` works.".to_owned()),
             )

@@ -113,6 +113,7 @@ impl Kubernetes {
             last: self.primary(site).into_iter().collect(),
             notes: self.api.ignored_fields_note().into_iter().collect(),
             down: Vec::new(),
+            services: Vec::new(),
         }
     }
 

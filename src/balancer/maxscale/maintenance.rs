@@ -5,12 +5,14 @@
 //!
 //! Maintenance hides a drain, and does not show who set it. A process may be killed before it has journalled its own. So only the
 //! process that began a drain can know that the maintenance is somebody else's.
+//!
+//! A monitor writes its journal when it sees a state change, and the end of a maintenance is none. So a MaxScale that crashes within
+//! five minutes starts with the run's maintenance again.
 
 use std::collections::BTreeSet;
 use std::sync::{MutexGuard, PoisonError};
 
-use serde_json::Value;
-
+use super::layout::Layout;
 use super::{BeforeDrain, Error, MaxScale, Server, Trouble};
 
 impl MaxScale {
@@ -39,7 +41,7 @@ impl MaxScale {
         }
         if self.server(found).await?.in_maintenance() {
             let is_only_drained = self.only_drained().contains(&found.server);
-            if is_only_drained && !found.shut && !self.shares_configuration().await? {
+            if is_only_drained && !found.shut {
                 let text =
                     format!("Somebody put {} into maintenance after the drain, so it stays there.", found.server);
                 return Err(self.error(Trouble::Refused, text));
@@ -53,10 +55,21 @@ impl MaxScale {
         self.change_server_state(verb, "drain", found, |server| server.draining() == found.draining).await
     }
 
-    /// Whether the maintenance may have come from another MaxScale, in which this run has set it.
-    async fn shares_configuration(&self) -> Result<bool, Error> {
-        let own = self.get("/v1/maxscale").await?;
-        let cluster = own.pointer("/data/attributes/parameters/config_sync_cluster").and_then(Value::as_str);
-        Ok(cluster.is_some_and(|name| !name.is_empty()))
+    pub(super) fn note_open_servers(&self, layout: &Layout) {
+        let open = layout.servers.iter().filter_map(Server::read).filter(|server| !server.blocks_new_sessions());
+        let mut seen = self.seen_open.lock().unwrap_or_else(PoisonError::into_inner);
+        seen.extend(open.map(|server| (server.name, started_at(layout))));
     }
+
+    /// Whether a returned server has been closed ever since MaxScale's last start.
+    pub(super) async fn is_closed_by_restart(&self, found: &BeforeDrain) -> Result<bool, Error> {
+        let layout = self.layout().await?;
+        let is_closed = layout.server(&found.server).and_then(Server::read).is_some_and(|it| it.blocks_new_sessions());
+        let seen = self.seen_open.lock().unwrap_or_else(PoisonError::into_inner);
+        Ok(found.usable && is_closed && seen.get(&found.server).is_some_and(|then| *then != started_at(&layout)))
+    }
+}
+
+fn started_at(layout: &Layout) -> String {
+    layout.core["attributes"]["started_at"].to_string()
 }

@@ -2,10 +2,12 @@
 //!
 //! `PUT /v1/servers/NAME/set?state=drain` keeps new sessions away. The master's turn comes last: another server becomes the
 //! master first (`master.rs`), which can move open sessions (`sessions.rs`). An empty server
-//! goes into maintenance (`maintenance.rs`).
+//! goes into maintenance (`maintenance.rs`). `layout.rs` says on which layouts that is done at all.
 
+mod layout;
 mod maintenance;
 mod master;
+mod rest;
 mod sessions;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,19 +15,16 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use base64::prelude::{BASE64_STANDARD, Engine};
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use secrecy::{ExposeSecret, SecretString};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use ureq::tls::{RootCerts, TlsConfig};
 
+use self::layout::Layout;
 use self::master::Choice;
-use super::https::{agent, certificates};
+use self::rest::{HttpMethod, percent_encoded};
 use super::password::Password;
 use super::{
     Absence, Balancer, BalancerEntry, DownServer, Error, NodeView, Pending, SavedState, Standing, Traffic, Trouble,
-    View, Watch,
+    UnknownLayout, View, Watch,
 };
 use crate::plan::Failover;
 
@@ -33,8 +32,6 @@ use crate::plan::Failover;
 const STATE_CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The interval at which MaxScale is polled for a change.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// How long a MaxScale may take to fetch the shared configuration: three times the default `config_sync_interval`.
-const CONFIG_SYNC_TIMEOUT: Duration = Duration::from_secs(15);
 
 pub(super) struct MaxScale {
     label: String,
@@ -48,6 +45,8 @@ pub(super) struct MaxScale {
     timeout: Duration,
     /// The servers whose drain this process has begun, and which it has not put into maintenance.
     only_drained: Mutex<BTreeSet<String>>,
+    /// By server: when the MaxScale had started that was last seen to have it open.
+    seen_open: Mutex<BTreeMap<String, String>>,
 }
 
 /// What was found before a drain.
@@ -74,8 +73,6 @@ struct Server {
     connections: u64,
     /// Connections that are kept in MaxScale's own pool.
     pooled: u64,
-    /// The user with which MaxScale checks this server (`monitoruser`), if it is not the monitor's.
-    monitor: Option<String>,
 }
 
 impl Server {
@@ -87,7 +84,6 @@ impl Server {
             state: attributes.get("state")?.as_str()?.to_owned(),
             connections: statistics.get("connections")?.as_u64()?,
             pooled: statistics.get("persistent_connections").and_then(Value::as_u64).unwrap_or(0),
-            monitor: attributes.pointer("/parameters/monitoruser").and_then(Value::as_str).map(str::to_owned),
         })
     }
 
@@ -119,27 +115,6 @@ impl Server {
     }
 }
 
-/// What is asked of the REST API.
-#[derive(Clone)]
-enum HttpMethod {
-    Get,
-    Put,
-    Patch(Value),
-}
-
-struct HttpResponse {
-    status: u16,
-    body: Value,
-}
-
-impl HttpResponse {
-    /// Whether a change was refused because a MaxScale with the same `config_sync_cluster` has made one first.
-    fn is_out_of_sync(&self) -> bool {
-        let mut details = self.body["errors"].as_array().into_iter().flatten().filter_map(|it| it["detail"].as_str());
-        details.any(|detail| detail.contains("Configuration conflict"))
-    }
-}
-
 impl MaxScale {
     /// A MaxScale whose REST API is at `url`, without a slash at the end.
     pub(super) fn new(
@@ -160,6 +135,7 @@ impl MaxScale {
             servers,
             timeout,
             only_drained: Mutex::default(),
+            seen_open: Mutex::default(),
         }
     }
 
@@ -167,108 +143,33 @@ impl MaxScale {
         Error::new(trouble, &self.label, message)
     }
 
-    fn agent(&self) -> Result<ureq::Agent, Error> {
-        let mut tls = TlsConfig::builder();
-        if let Some(path) = &self.ca {
-            let unreadable = |error: String| {
-                self.error(
-                    Trouble::Settings,
-                    format!("The certificate authority {} cannot be read: {error}.", path.display()),
-                )
-            };
-            let pem = std::fs::read(path).map_err(|error| unreadable(error.to_string()))?;
-            tls = tls.root_certs(RootCerts::new_with_certs(&certificates(&pem).map_err(unreadable)?));
+    async fn list(&self, kind: &str) -> Result<Vec<Value>, Error> {
+        match self.get(&format!("/v1/{kind}")).await?["data"].take() {
+            Value::Array(resources) => Ok(resources),
+            _ => Err(self.unexpected_format(kind)),
         }
-        Ok(agent(tls, self.timeout))
     }
 
-    async fn request(&self, verb: HttpMethod, path: &str) -> Result<HttpResponse, Error> {
-        let agent = self.agent()?;
-        let who = self.user.as_deref().unwrap_or("the token");
-        let password = self.password.get(&self.label, who).await?;
-        let authorization = match (&self.user, &password) {
-            (None, Some(token)) => format!("Bearer {}", token.expose_secret()),
-            (user, password) => format!(
-                "Basic {}",
-                BASE64_STANDARD.encode(format!(
-                    "{}:{}",
-                    user.as_deref().unwrap_or_default(),
-                    password.as_ref().map_or("", ExposeSecret::expose_secret)
-                ))
-            ),
-        };
-        let authorization = SecretString::from(authorization);
-        let url = format!("{}{path}", self.url);
-        tracing::info!(balancer = self.label, change = !matches!(verb, HttpMethod::Get), url, "MaxScale request");
-        let sent = url.clone();
-        let answer = tokio::task::spawn_blocking(move || {
-            let secret = authorization.expose_secret();
-            let mut response = match verb {
-                HttpMethod::Get => agent.get(&sent).header("Authorization", secret).call()?,
-                HttpMethod::Put => agent.put(&sent).header("Authorization", secret).send_empty()?,
-                HttpMethod::Patch(body) => agent
-                    .patch(&sent)
-                    .header("Authorization", secret)
-                    .content_type("application/json")
-                    .send(body.to_string())?,
-            };
-            let text = response.body_mut().read_to_string()?;
-            Ok::<_, ureq::Error>((response.status().as_u16(), text))
+    fn unexpected_format(&self, kind: &str) -> Error {
+        self.error(Trouble::Unreachable, format!("MaxScale's list of {kind} has an unexpected format."))
+    }
+
+    /// MaxScale's own resource is read first, so the servers are never those of an earlier start than it names.
+    async fn layout(&self) -> Result<Layout, Error> {
+        Ok(Layout {
+            core: self.get("/v1/maxscale").await?["data"].take(),
+            servers: self.list("servers").await?,
+            monitors: self.list("monitors").await?,
+            services: self.list("services").await?,
         })
-        .await
-        .map_err(|error| self.error(Trouble::Unreachable, format!("The request to {url} failed: {error}.")))?;
-        let (status, text) = answer.map_err(|error| {
-            self.error(Trouble::Unreachable, format!("MaxScale's REST API did not answer at {url}: {error}."))
-                .hint("Check `address`. If the certificate is not trusted, set `ca` to the certificate authority.")
-        })?;
-        if status == 401 || status == 403 {
-            let hint =
-                "Draining needs an administrator of the REST API (maxctrl create user NAME PASSWORD --type=admin).";
-            return Err(self
-                .error(Trouble::Forbidden, format!("MaxScale did not accept {who} for {url} (status {status})."))
-                .hint(hint));
-        }
-        Ok(HttpResponse { status, body: serde_json::from_str(&text).unwrap_or(Value::Null) })
-    }
-
-    async fn get(&self, path: &str) -> Result<Value, Error> {
-        let answer = self.request(HttpMethod::Get, path).await?;
-        if answer.status == 200 { Ok(answer.body) } else { Err(self.refused("GET", path, &answer)) }
-    }
-
-    /// Sends a change. A MaxScale that is out of sync refuses it and fetches the shared configuration, so it is asked again
-    /// (`ConfigManager::verify_sync` in its source).
-    async fn change(&self, verb: HttpMethod, path: &str) -> Result<(), Error> {
-        let started = tokio::time::Instant::now();
-        loop {
-            let answer = self.request(verb.clone(), path).await?;
-            if matches!(answer.status, 200 | 204) {
-                return Ok(());
-            }
-            if !answer.is_out_of_sync() || started.elapsed() > CONFIG_SYNC_TIMEOUT {
-                return Err(self.refused(if matches!(verb, HttpMethod::Put) { "PUT" } else { "PATCH" }, path, &answer));
-            }
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
-    }
-
-    fn refused(&self, verb: &str, path: &str, answer: &HttpResponse) -> Error {
-        let detail = answer.body.pointer("/errors/0/detail").and_then(Value::as_str).unwrap_or("no reason");
-        let trouble = match answer.status {
-            404 => Trouble::Settings,
-            // It starts or ends (seen on 24.08): it is asked again, as one that does not answer.
-            503 => Trouble::Unreachable,
-            _ => Trouble::NotObeyed,
-        };
-        self.error(trouble, format!("MaxScale answered {verb} {path} with {}: {detail}", answer.status))
     }
 
     async fn servers(&self) -> Result<Vec<Server>, Error> {
-        let body = self.get("/v1/servers").await?;
-        let read = |data: &Value| data.as_array()?.iter().map(Server::read).collect::<Option<Vec<_>>>();
-        body.get("data")
-            .and_then(read)
-            .ok_or_else(|| self.error(Trouble::Unreachable, "MaxScale's list of servers has an unexpected format."))
+        self.read_servers(&self.list("servers").await?)
+    }
+
+    fn read_servers(&self, resources: &[Value]) -> Result<Vec<Server>, Error> {
+        resources.iter().map(Server::read).collect::<Option<_>>().ok_or_else(|| self.unexpected_format("servers"))
     }
 
     fn find<'a>(&self, node: &str, servers: &'a [Server]) -> Result<&'a Server, Error> {
@@ -284,9 +185,10 @@ impl MaxScale {
     }
 
     async fn view(&self) -> Result<View, Error> {
-        let servers = self.servers().await?;
+        let layout = self.layout().await?;
+        let servers = self.read_servers(&layout.servers)?;
+        self.note_open_servers(&layout);
         let (mut nodes, mut last, mut notes) = (Vec::new(), Vec::new(), Vec::new());
-        let mut monitors: Vec<String> = servers.iter().filter_map(|server| server.monitor.clone()).collect();
         for node in self.servers.keys() {
             let server = self.find(node, &servers)?;
             if server.has_state("Master") {
@@ -303,16 +205,28 @@ impl MaxScale {
             };
             nodes.push(NodeView::of(node, vec![place]));
         }
-        let body = self.get("/v1/monitors").await?;
-        for monitor in body.get("data").and_then(Value::as_array).into_iter().flatten() {
-            monitors.extend(monitor.pointer("/attributes/parameters/user").and_then(Value::as_str).map(str::to_owned));
-        }
-        monitors.sort();
-        monitors.dedup();
+        notes
+            .extend(self.unknown_in(&layout).map(|it| format!("No node can be drained. {} {}", it.setting, it.remedy)));
+        let node_of =
+            |server: &str| self.servers.iter().find(|(_, name)| *name == server).map(|(node, _)| node.clone());
+        let services = layout.describe_services(|server| node_of(server).unwrap_or_else(|| format!("server {server}")));
         let down =
             servers.iter().filter(|it| it.has_state("Down") && self.servers.values().all(|name| *name != it.name));
         let down = down.map(|it| DownServer { name: it.name.clone(), is_unused: false }).collect();
-        Ok(View { balancer: self.label.clone(), kind: "maxscale", nodes, monitors, last, notes, down })
+        Ok(View {
+            balancer: self.label.clone(),
+            kind: "maxscale",
+            nodes,
+            monitors: layout.own_users(),
+            last,
+            notes,
+            down,
+            services,
+        })
+    }
+
+    fn unknown_in(&self, layout: &Layout) -> Option<UnknownLayout> {
+        self.servers.values().filter(|name| layout.server(name).is_some()).find_map(|name| layout.unknown_around(name))
     }
 
     async fn check_usable(&self) -> Result<View, Error> {
@@ -325,24 +239,18 @@ impl MaxScale {
                     .hint("Draining needs one of type admin (maxctrl create user NAME PASSWORD --type=admin)."));
             }
         }
-        let servers = self.servers().await?;
-        for node in self.servers.keys() {
-            let server = self.find(node, &servers)?;
-            if server.has_state("Master") && !server.blocks_new_sessions() {
-                self.read_master_choice(node, &server.name).await?;
-            }
-        }
         self.view().await
     }
 
     async fn capture_before_drain(&self, node: &str) -> Result<BeforeDrain, Error> {
-        let servers = self.servers().await?;
+        let layout = self.layout().await?;
+        let servers = self.read_servers(&layout.servers)?;
         let server = self.find(node, &servers)?;
         let master = server.has_state("Master") && !server.blocks_new_sessions();
         self.only_drained().insert(server.name.clone());
         Ok(BeforeDrain {
             shut: false,
-            master: if master { Some(self.read_master_choice(node, &server.name).await?) } else { None },
+            master: if master { Choice::of(&layout, &server.name) } else { None },
             server: server.name.clone(),
             maintenance: server.has_state("Maintenance"),
             draining: server.draining(),
@@ -419,21 +327,22 @@ impl MaxScale {
         Ok(Watch { holds: server.blocks_new_sessions(), sessions: Some(server.connections), notes, ..Watch::default() })
     }
 
+    /// The master's settings are put back even if its state cannot be.
     async fn put_back(&self, found: &BeforeDrain) -> Result<(), Error> {
-        self.put_state_back(found).await.map_err(|error| {
+        let (server, label) = (&found.server, &self.label);
+        let state = self.put_state_back(found).await.map_err(|error| {
             let state = if found.maintenance || found.draining { "as it was" } else { "in service" };
             error.left(format!(
-                "{0} in {1} is not {state}: maxctrl clear server {0} drain; maxctrl clear server {0} maintenance",
-                found.server, self.label
+                "{server} in {label} is not {state}: maxctrl clear server {server} drain; maxctrl clear server {server} maintenance"
             ))
-        })?;
-        let Some(choice) = &found.master else { return Ok(()) };
-        self.restore_choice(&found.server, choice).await.map_err(|error| {
-            error.left(format!(
-                "{} keeps the priority -1 in {}, so it does not become the master: maxctrl alter server {0} priority={}",
-                found.server, self.label, choice.priority
-            ))
-        })
+        });
+        if let Ok(layout) = self.layout().await {
+            self.note_open_servers(&layout);
+        }
+        let Some(choice) = &found.master else { return state };
+        let Err(error) = self.restore_choice(server, choice).await else { return state };
+        let commands = choice.undo_commands(server).join("; ");
+        Err(state.err().unwrap_or(error).left(format!("{label} keeps the settings that moved its master: {commands}")))
     }
 
     async fn why_not_back(&self, found: &BeforeDrain) -> Result<Option<String>, Error> {
@@ -447,12 +356,6 @@ impl MaxScale {
             _ => Err(super::kind_mismatch_error(&self.label)),
         }
     }
-}
-
-/// A server's name in a path.
-fn percent_encoded(name: &str) -> String {
-    const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
-    utf8_percent_encode(name, RESERVED).to_string()
 }
 
 impl Balancer for MaxScale {
@@ -470,7 +373,12 @@ impl Balancer for MaxScale {
                     failover = Some(Failover { active: node.clone(), ranking: Vec::new() });
                 }
             }
-            Ok(Some(Traffic { connections: Some(connections), failover, moves_sessions: true }))
+            Ok(Some(Traffic {
+                connections: Some(connections),
+                failover,
+                shares_connections: false,
+                follows_roles: true,
+            }))
         })
     }
 
@@ -484,6 +392,14 @@ impl Balancer for MaxScale {
 
     fn observe(&self) -> Pending<'_, View> {
         Box::pin(self.view())
+    }
+
+    fn unknown_layout(&self) -> Pending<'_, Option<UnknownLayout>> {
+        Box::pin(async { Ok(self.unknown_in(&self.layout().await?)) })
+    }
+
+    fn is_shut<'a>(&'a self, _node: &'a str, saved: &'a SavedState) -> Pending<'a, bool> {
+        Box::pin(async move { self.is_closed_by_restart(self.before_drain(saved)?).await })
     }
 
     fn remember<'a>(&'a self, node: &'a str) -> Pending<'a, SavedState> {
@@ -527,7 +443,7 @@ mod tests {
             ("Running", Standing::Down, false),
             ("Down", Standing::Down, false),
         ] {
-            let server = Server { name: "n".into(), state: state.into(), connections: 0, pooled: 0, monitor: None };
+            let server = Server { name: "n".into(), state: state.into(), connections: 0, pooled: 0 };
             assert_eq!((server.standing(), server.blocks_new_sessions()), (standing, away), "{state}");
         }
     }

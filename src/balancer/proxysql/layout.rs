@@ -117,7 +117,7 @@ impl Tables {
     }
 
     /// What is in force, as a LOAD would leave it alone.
-    fn in_force(&self) -> Vec<ServerRow> {
+    pub(super) fn in_force(&self) -> Vec<ServerRow> {
         // SHUNNED is ProxySQL's own finding, and would never end by itself once it was written. Only among the writers of a
         // Galera group the monitor writes it, and ends it.
         let found_out = |row: &&ServerRow| {
@@ -125,7 +125,9 @@ impl Tables {
                 && self.group(row.hostgroup).is_none_or(|group| group.writer != row.hostgroup)
                 && !self.memory.iter().any(|own| own.key() == row.key() && own.status == row.status)
         };
-        self.live_rows().map(|row| if found_out(&row) { row.with_status("ONLINE") } else { row.clone() }).collect()
+        // No drain begins beside an unknown status. A node that is out must return all the same, as by anybody's LOAD.
+        let is_own = |row: &ServerRow| found_out(&row) || !row.has_known_status();
+        self.live_rows().map(|row| if is_own(row) { row.with_status("ONLINE") } else { row.clone() }).collect()
     }
 
     /// One of the `members` that stands in one Galera group with `node` and is not where a healthy one belongs.
@@ -172,7 +174,7 @@ impl Tables {
         for group in self.groups_of(node) {
             promote_backup_writer(group, node, self, &mut image)?;
         }
-        self.check_another_serves(node, &image)?;
+        self.check_a_backup_reads(node, &image)?;
         Ok(image)
     }
 
@@ -191,25 +193,8 @@ impl Tables {
         row.is_usable() && self.runtime_rows_of(row.server()).any(|now| self.standing(now).is_usable())
     }
 
-    /// Where the node takes sessions now, another must take them afterwards.
-    fn check_another_serves(&self, node: Server<'_>, image: &[ServerRow]) -> Result<(), String> {
-        for row in self.runtime_rows_of(node).filter(|row| row.is_usable()) {
-            let group = self.group(row.hostgroup);
-            if group.is_some_and(|group| row.hostgroup == group.backup || row.hostgroup == group.offline) {
-                continue;
-            }
-            let takes = |other: &ServerRow| {
-                other.hostgroup == row.hostgroup && other.server() != node && self.would_serve(other)
-            };
-            let left = if group.is_some() { image.iter().any(takes) } else { self.runtime.iter().any(takes) };
-            if !left {
-                return Err(format!(
-                    "{}:{} is the last server of host group {} that takes sessions; it is not drained.",
-                    row.host, row.port, row.hostgroup
-                ));
-            }
-        }
-        // And at its next check the monitor must still find a backup that reads.
+    /// At its next check the monitor must still find a backup that reads.
+    fn check_a_backup_reads(&self, node: Server<'_>, image: &[ServerRow]) -> Result<(), String> {
         for group in self.groups_of(node).filter(|group| group.backups_read) {
             let usable = |hostgroup: u32| image.iter().any(|row| row.hostgroup == hostgroup && row.is_usable());
             let able: BTreeSet<Server<'_>> = image
@@ -522,9 +507,6 @@ pub(super) mod tests {
     fn a_server_that_is_gone_blocks_no_drain_and_takes_no_sessions() {
         let one_dead_reader = galera(MEMORY, "10,3,ONLINE,300,200 30,1,SHUNNED,100,200 30,2,ONLINE,200,200");
         assert_eq!(one_dead_reader.misplaced_server(NODE2, &[NODE2, NODE3]), None);
-        assert!(
-            one_dead_reader.runtime_for_drain(NODE2, |_| true).unwrap_err().contains("last server of host group 30")
-        );
 
         let backups = "10,3,ONLINE,300,200 20,1,ONLINE,100,200 20,2,SHUNNED,200,200";
         let drained = galera(MEMORY, backups).runtime_for_drain(NODE3, |_| true).unwrap();
@@ -562,9 +544,6 @@ pub(super) mod tests {
     #[test]
     fn the_last_one_is_not_drained() {
         for tables in [
-            plain("10,3,ONLINE,1,1", "10,3,ONLINE,1,1"),
-            plain(MEMORY, "10,1,SHUNNED,100,200 10,2,SHUNNED,200,200 10,3,ONLINE,300,200"),
-            plain("10,1,ONLINE,0,1 10,3,ONLINE,1,1", "10,1,ONLINE,0,1 10,3,ONLINE,1,1"),
             galera("10,3,ONLINE,1,1", "10,3,ONLINE,1,1"),
             galera(MEMORY, "10,3,ONLINE,1,1 9999,1,ONLINE,1,1 9999,2,ONLINE,1,1"),
             galera(MEMORY, "10,3,ONLINE,1,1 20,1,ONLINE,0,0"),

@@ -4,11 +4,14 @@
 //! publishes the whole memory table, so for that moment the table holds what is in force, and afterwards what its
 //! administrator left there. `layout.rs` decides what to write, `publish.rs` writes it, and `disk.rs` takes out a drain that
 //! somebody has saved. `listed.rs` finds the administrator's rows again after a save of the runtime table, and `compare.rs` ends a
-//! run. `monitor.rs` waits for a healthy node that is offline for a moment.
+//! run. `monitor.rs` waits for a healthy node that is offline for a moment. `heir.rs` lets the next writer's readers leave,
+//! and `known.rs` says which tables and layouts are known.
 
 mod admin;
 mod compare;
 mod disk;
+mod heir;
+mod known;
 mod layout;
 mod listed;
 mod monitor;
@@ -27,8 +30,8 @@ use self::publish::Load;
 use self::servers::{Server, ServerRow, quote};
 use super::password::Password;
 use super::{
-    Balancer, BalancerEntry, Client, DownServer, Error, Kept, NodeView, Pending, SavedState, Standing, Traffic,
-    Trouble, View, Watch,
+    Balancer, BalancerEntry, Client, DownServer, Error, Kept, NodeView, Pending, SavedState, Service, Standing,
+    Traffic, Trouble, UnknownLayout, View, Watch,
 };
 use crate::plan::Failover;
 use crate::plan::roll_order::PINNED_SESSION_ADVICE;
@@ -45,16 +48,6 @@ enum Direction {
     Drain,
     Return { has_read_only: bool },
 }
-
-/// Tables besides `mysql_servers` that a LOAD publishes, each with a counterpart `runtime_...`; versions have more or fewer.
-const PUBLISHED_TABLES: [&str; 6] = [
-    "mysql_replication_hostgroups",
-    "mysql_group_replication_hostgroups",
-    "mysql_galera_hostgroups",
-    "mysql_aws_aurora_hostgroups",
-    "mysql_hostgroup_attributes",
-    "mysql_servers_ssl_params",
-];
 
 /// The host groups between which monitors move servers, apart from Galera's.
 const MONITORED_HOSTGROUPS_QUERY: &str = "\
@@ -166,37 +159,6 @@ impl ProxySql {
         Ok(Tables { memory, runtime, groups: groups.into_iter().flatten().collect(), moved, reader_of })
     }
 
-    /// Refuses while a table that goes with `mysql_servers` holds edits that a LOAD would publish.
-    async fn refuse_unloaded_edits(&self, admin: &mut Admin) -> Result<(), Error> {
-        let known = admin.table_names().await?;
-        for table in PUBLISHED_TABLES {
-            let runtime_table = format!("runtime_{table}");
-            if !known.contains(table) || !known.contains(&runtime_table) {
-                continue;
-            }
-            let mut sets = Vec::new();
-            for name in [table, &runtime_table] {
-                let rows = admin.rows(&format!("SELECT * FROM {name}")).await?;
-                sets.push(rows.into_iter().collect::<BTreeSet<Record>>());
-            }
-            if sets.first() != sets.last() {
-                return Err(self
-                    .error(
-                        Trouble::Refused,
-                        format!(
-                            "ProxySQL's table {table} holds edits that are not in force, and every LOAD publishes them. Nothing is \
-                             loaded."
-                        ),
-                    )
-                    .hint(
-                        "Publish them (LOAD MYSQL SERVERS TO RUNTIME) or drop them (SAVE MYSQL SERVERS FROM RUNTIME), then try \
-                         again.",
-                    ));
-            }
-        }
-        Ok(())
-    }
-
     /// Drains a server or returns it. Tries again where somebody else, or a peer, changed the tables at the same moment.
     async fn drain_or_return(&self, found: &BeforeDrain, change: Direction) -> Result<(), Error> {
         let mut admin = self.connect().await?;
@@ -293,7 +255,34 @@ impl ProxySql {
             monitors,
             last: Vec::new(),
             notes: self.describe_drains_on_disk(admin, tables).await,
+            services: self.services(tables),
         })
+    }
+
+    /// Each host group that clients can use. The backups of a Galera group count among its writers.
+    fn services(&self, tables: &Tables) -> Vec<Service> {
+        let home = |hostgroup: u32| {
+            tables.group(hostgroup).filter(|it| it.reader != hostgroup).map_or(hostgroup, |it| it.writer)
+        };
+        let name_of = |row: &ServerRow| {
+            let node = self.servers.iter().find(|(_, (host, port))| row.server() == (host, *port));
+            node.map_or_else(|| format!("{}:{}", row.host, row.port), |(node, _)| node.clone())
+        };
+        // A monitor removes the last row of a group, which must then show as an empty one.
+        let laid_out = tables.groups.iter().flat_map(|it| [it.writer, it.reader]).chain(tables.moved.iter().copied());
+        let hostgroups = BTreeSet::from_iter(tables.runtime.iter().map(|row| home(row.hostgroup)).chain(laid_out));
+        let service = |hostgroup: u32| {
+            let rows = tables.runtime.iter().filter(|row| home(row.hostgroup) == hostgroup);
+            let serving = BTreeSet::from_iter(rows.filter(|row| tables.standing(row).is_usable()).map(name_of));
+            Service {
+                name: format!("host group {hostgroup}"),
+                serving: serving.into_iter().collect(),
+                lacks_writer: false,
+                follows_read_only: tables.moved.contains(&hostgroup)
+                    || tables.groups.iter().any(|it| it.writer == hostgroup),
+            }
+        };
+        hostgroups.into_iter().map(service).collect()
     }
 
     async fn check_usable(&self) -> Result<View, Error> {
@@ -588,7 +577,12 @@ impl Balancer for ProxySql {
             }
             let active = writers.pop().filter(|_| writers.is_empty());
             let failover = active.map(|active| Failover { active, ranking: Vec::new() });
-            Ok(Some(Traffic { connections: Some(connections), failover, moves_sessions: true }))
+            Ok(Some(Traffic {
+                connections: Some(connections),
+                failover,
+                shares_connections: true,
+                follows_roles: true,
+            }))
         })
     }
 
@@ -626,6 +620,19 @@ impl Balancer for ProxySql {
             admin.close().await;
             Ok(view)
         })
+    }
+
+    fn unknown_layout(&self) -> Pending<'_, Option<UnknownLayout>> {
+        Box::pin(async move {
+            let mut admin = self.connect().await?;
+            let unknown = self.read_unknown_layout(&mut admin).await?;
+            admin.close().await;
+            Ok(unknown)
+        })
+    }
+
+    fn release_heir<'a>(&'a self, saved: &'a SavedState) -> Pending<'a, u64> {
+        Box::pin(async move { self.release_readers_of_heir(self.before_drain(saved)?).await })
     }
 
     fn observe_settled(&self) -> Pending<'_, View> {

@@ -66,6 +66,11 @@ impl ServerRow {
         matches!(&*self.status, "OFFLINE_SOFT" | "OFFLINE_HARD") || (self.weight == 0 && self.max_connections == 0)
     }
 
+    /// Whether `mysql_servers` can hold its status. The runtime table of ProxySQL 3 also has `SHUNNED_AWS_BGD`.
+    pub(super) fn has_known_status(&self) -> bool {
+        ["ONLINE", "SHUNNED", "OFFLINE_SOFT", "OFFLINE_HARD"].contains(&self.status.as_str())
+    }
+
     /// `OFFLINE_HARD`: ProxySQL treats the server as one that it does not have.
     pub(super) fn is_removed(&self) -> bool {
         self.status == "OFFLINE_HARD"

@@ -199,7 +199,7 @@ async fn hold_empty(
     seen: &mut DrainTest,
 ) -> Result<(), Failure> {
     let started = Instant::now();
-    drain::drain(run, saved).await?;
+    drain::drain(run, saved, policy, Stop::BY_DROP).await?;
     seen.drain_seconds = started.elapsed().as_secs_f64();
     let mut session = run.connector.observer(run.connector.node(&saved.node)?).await?;
     let emptied = drain::wait_until_empty(run, saved, Some(&mut session), Vec::new(), policy).await?;

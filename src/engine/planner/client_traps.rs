@@ -91,8 +91,8 @@ pub(super) fn stale_column_names(settings: &Settings, known: &KnownTables) -> Op
          `SELECT *` under the old names, without an error, until it closes that pooled connection.",
         list(stale.into_iter())
     );
-    let advice = "If clients prepare such queries, renew ProxySQL's pool right after the run, for example by setting \
-                  mysql-connection_max_age_ms to 1000 for a moment.";
+    let advice = "If clients prepare such queries, renew ProxySQL's pool right after the run: set mysql-connection_max_age_ms \
+                  to 1000, and keep it for longer than mysql-ping_interval_server_msec, which is 10 s to 120 s.";
     Some(Finding::note("prepared-statements", ReasonCode::StaleColumnNames, saw, advice))
 }
 

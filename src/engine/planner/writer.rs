@@ -46,14 +46,14 @@ pub(crate) async fn find_writer(
     nodes: &[NodeObservation],
 ) -> Option<Writer> {
     let fleet = fleet(connector, settings);
-    let Traffic { mut failover, moves_sessions, .. } = traffic(fleet.as_ref()).await;
+    let Traffic { mut failover, follows_roles, .. } = traffic(fleet.as_ref()).await;
     let is_read_only = |name: &str| seen_node(nodes, name).is_some_and(|it| it.is_on("read_only"));
     // A backend that prefers a node with `read_only` is one for reads, and says nothing about the writer's standby.
     if let Some(fleet) = fleet.filter(|_| failover.as_ref().is_some_and(|it| is_read_only(&it.active))) {
         let writable = nodes.iter().map(|it| &*it.node).filter(|name| !is_read_only(name));
         failover = failover_of_one_of(&fleet, writable).await.or(failover);
     }
-    roll_order::writer(nodes, failover.as_ref(), !moves_sessions)
+    roll_order::writer(nodes, failover.as_ref(), !follows_roles)
 }
 
 /// The first of these nodes that a backend prefers, and the node to which that backend falls back.
@@ -119,6 +119,14 @@ pub(super) async fn obstacle_in_balancers(
     if !to_run {
         timeout(BALANCER_TIMEOUT, fleet.monitors()).await.ok()?.ok()?;
     }
+    let whole = async {
+        fleet.check_layouts().await?;
+        fleet.check_all_serve().await
+    };
+    if let Err(error) = whole.await {
+        let saw = format!("No node can be drained in {}. {}", error.balancer, error.message);
+        return (error.trouble == Trouble::Refused).then(|| refused_drain(plan, saw, &error.hints));
+    }
     if let Some(finding) = undrainable_node(connector, settings, plan).await {
         return Some(finding);
     }
@@ -151,16 +159,19 @@ async fn undrainable_node(connector: &Connector, settings: &Settings, plan: &Pla
         }
         let saw =
             format!("A roll would stop at node {node}, because {} cannot drain it. {}", error.balancer, error.message);
-        let mut advice = error.hints.join(" ");
-        if advice.is_empty() {
-            advice.push_str("Give the balancer another server that can take these sessions.");
-        }
-        if plan.wanted == Override::Rsu {
-            advice.push_str(" `--method shadow-table` needs no drain.");
-        }
-        return Some(Finding { node: Some(node.clone()), ..Finding::new(DRAIN_CHECK, Verdict::Failed, saw, advice) });
+        return Some(Finding { node: Some(node.clone()), ..refused_drain(plan, saw, &error.hints) });
     }
     None
+}
+
+/// A copy is offered first, because it needs no change of the balancer.
+fn refused_drain(plan: &Plan, saw: String, remedies: &[String]) -> Finding {
+    let copy = if plan.wanted == Override::Rsu { "`--method shadow-table` needs no drain. " } else { "" };
+    let remedy = match remedies {
+        [] => "Give the balancer another server that can take these sessions.".to_owned(),
+        _ => remedies.join(" "),
+    };
+    Finding::new(DRAIN_CHECK, Verdict::Failed, saw, format!("{copy}{remedy}"))
 }
 
 /// The finding for a node with `read_only` that would get a share of the writer's clients, and does not give it up for that.
@@ -203,7 +214,7 @@ pub(super) async fn staying_clients(
     }
     // The run reports a balancer that does not answer.
     let monitors = timeout(BALANCER_TIMEOUT, fleet.monitors()).await.ok()?.ok()?;
-    let moves_sessions = traffic(Some(&fleet)).await.moves_sessions;
+    let shares_connections = traffic(Some(&fleet)).await.shares_connections;
     let only_waits = policy.after_drain_timeout == AfterDrainTimeout::Stop;
     let is_proof = to_run && only_waits;
     let time = if is_proof { policy.drain_timeout } else { SAMPLE };
@@ -214,7 +225,7 @@ pub(super) async fn staying_clients(
     connector.close_kept_sessions().await;
     connector.report_wait("watching whether the clients renew their connections");
     let on_node = async |node: &Node| {
-        if moves_sessions {
+        if shares_connections {
             return clients_that_stay(async || fleet.attached(&node.name).await, policy, time)
                 .await
                 .unwrap_or_default();
@@ -232,7 +243,7 @@ pub(super) async fn staying_clients(
     let each = join_all(connector.nodes().iter().map(on_node)).await;
     let nodes = connector.nodes().iter().zip(&each).filter(|(_, clients)| !clients.is_empty());
     let (nodes, all) = (Vec::from_iter(nodes.map(|(node, _)| node.name.as_str())), each.concat());
-    let advice = if moves_sessions { roll_order::PINNED_SESSION_ADVICE } else { roll_order::POOL_ADVICE };
+    let advice = if shares_connections { roll_order::PINNED_SESSION_ADVICE } else { roll_order::POOL_ADVICE };
     (!all.is_empty()).then(|| {
         roll_order::staying_clients_finding(plan, &nodes, (all.len(), &by_user_and_host(&all)), is_proof, advice)
     })

@@ -21,6 +21,8 @@ use crate::plan::Policy;
 
 /// The interval for polling whether a node is ready.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// The interval for polling the sessions of an heir. A monitor may let new ones in at any time, so it is short.
+const HEIR_INTERVAL: Duration = Duration::from_millis(50);
 /// How long a returning node may take to become ready, if the policy sets no limit.
 const DEFAULT_READY_TIMEOUT: Duration = Duration::from_secs(15);
 
@@ -61,10 +63,22 @@ pub(crate) async fn trial(
     Box::pin(read_only::foresee_drain(connector, &fleet, node, standby)).await
 }
 
-/// Stops the balancers from sending new sessions to a node, unless its writes would fail elsewhere. Not cancel-safe: a balancer's
-/// state would be unknown.
-pub(crate) async fn drain(run: &ActiveRun<'_>, saved: &FleetSaved) -> Result<(), Error> {
-    Box::pin(read_only::check_drain(&run.connector, &run.fleet, &saved.node)).await?;
+/// Stops the balancers from sending new sessions to a node, unless a service needs it, or its writes would fail elsewhere. The sessions
+/// that are in the way of its heir get `drain_timeout` to leave. Not cancel-safe: a balancer's state would be unknown.
+pub(crate) async fn drain(run: &ActiveRun<'_>, saved: &FleetSaved, policy: &Policy, stop: Stop) -> Result<(), Error> {
+    let node = &saved.node;
+    Box::pin(read_only::check_drain(&run.connector, &run.fleet, node)).await?;
+    Box::pin(run.fleet.prepare_drain(node)).await?;
+    let mut wait = Wait::new(
+        format!("the readers to leave the node that writes in the place of {node}"),
+        policy.drain_timeout,
+        stop,
+    );
+    while Box::pin(run.fleet.release_heirs(saved)).await? > 0 {
+        wait.pause(HEIR_INTERVAL)
+            .await
+            .map_err(|why| Error::new(Trouble::Stayed, format!("node {node}"), why.to_string()))?;
+    }
     drain_regardless(run, saved).await
 }
 

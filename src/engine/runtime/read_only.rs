@@ -31,7 +31,7 @@ impl<'a> Routes<'a> {
     async fn read(connector: &Connector, fleet: &Fleet, node: &'a str) -> Result<Self, Error> {
         let mut routes = fleet.routes(node).await?;
         let matters = routes.iter().any(|route| route.rests_on(node));
-        if !matters || fleet.traffic().await.is_ok_and(|traffic| traffic.moves_sessions) {
+        if !matters || fleet.traffic().await.is_ok_and(|traffic| traffic.follows_roles) {
             routes.clear();
         }
         let names =

@@ -43,7 +43,7 @@ impl Runner<'_> {
                 saved
             }
             None => {
-                let saved = drain::remember(&mut self.run, name, None).await.map_err(|error| error.to_string())?;
+                let saved = drain::remember(&mut self.run, name, None).await.map_err(|error| error.with_hints())?;
                 if self.run.balancers_at_start.is_some() && self.read_note::<Value>("", AT_START_NOTE_KEY).is_none() {
                     self.write_note("", AT_START_NOTE_KEY, json!(self.run.balancers_at_start)).await?;
                 }
@@ -52,7 +52,9 @@ impl Runner<'_> {
             }
         };
         self.touched = true;
-        drain::drain(&self.run, &saved).await.map_err(|error| error.with_hints())?;
+        drain::drain(&self.run, &saved, &self.settings.policy, self.first_signal.clone())
+            .await
+            .map_err(|error| error.with_hints())?;
         self.held = Some(name.to_owned());
         let policy = &self.settings.policy;
         // If some clients bypass the balancers, the process list cannot tell them apart, so only the balancers' counts are used.

@@ -220,6 +220,10 @@ async fn balancers(
     }
     // A node that is out, as in a run that is resumed, would make the others' drains look impossible.
     if facts.trouble.is_empty() && facts.out_of_service.is_empty() {
+        if let Err(error) = fleet.check_layouts().await {
+            facts.trouble.push(error.with_hints());
+            return facts;
+        }
         for node in nodes.iter().map(|it| &it.node).filter(|node| !facts.last.contains(node)) {
             let trial = Box::pin(drain::trial(connector, settings, node, None)).await;
             if let Some(error) = trial.err().filter(|error| error.trouble == Trouble::Refused) {

@@ -79,7 +79,10 @@ impl Turns {
             let handed = cx.run.fleet.hand_over(&name, &cx.nodes.name(standby)).await;
             handed.map_err(|error| balancer_fault(&cx.run.reporter, error))?;
         }
-        drain::drain(&cx.run, saved).await.map_err(|error| balancer_fault(&cx.run.reporter, error))?;
+        match drain::drain(&cx.run, saved, &cx.plan.policy, stop.clone()).await {
+            Err(error) if error.trouble == Trouble::Stayed && stop.is_asked() => return Ok(Answer::Cancelled),
+            drained => drained.map_err(|error| balancer_fault(&cx.run.reporter, error))?,
+        }
         let Some(emptied) = wait_until_empty(cx, node, saved, stop).await? else { return Ok(Answer::Cancelled) };
         cx.timings.seconds.drain += drain::report_drained(&cx.run, &name, started, &emptied);
         Ok(Answer::Done)

@@ -1,0 +1,55 @@
+//! Lets the readers of the next writer leave before it writes.
+//!
+//! With `writer_is_also_reader=2` the monitor takes a writer out of the readers' host group, and ProxySQL then cuts what runs there.
+//! So that row goes OFFLINE_SOFT first, in the runtime table alone. The monitor sets it ONLINE again at each check. The mark must
+//! therefore be renewed until the readers are gone, and a run that is killed leaves nothing.
+
+use super::layout::Tables;
+use super::publish::Load;
+use super::servers::{Server, ServerRow};
+use super::{BeforeDrain, ProxySql};
+use crate::balancer::{Error, Trouble};
+
+impl Tables {
+    /// The readers' rows of the backups that write in the place of `node`.
+    fn reader_rows_of_heirs(&self, node: Server<'_>) -> Vec<&ServerRow> {
+        let writes_in = |hostgroup| self.runtime_rows_of(node).any(|row| row.hostgroup == hostgroup && row.is_usable());
+        let groups = self.groups.iter().filter(|group| group.backups_read && writes_in(group.writer));
+        let reader_rows = groups.filter_map(|group| {
+            let backups = self.runtime.iter().filter(|row| row.hostgroup == group.backup && row.is_usable());
+            let heir = backups.max_by_key(|row| row.rank())?;
+            self.runtime_rows_of(heir.server()).find(|row| row.hostgroup == group.reader)
+        });
+        reader_rows.collect()
+    }
+}
+
+impl ProxySql {
+    /// Returns how many sessions still read there. One that may have come before the mark counts too.
+    pub(super) async fn release_readers_of_heir(&self, found: &BeforeDrain) -> Result<u64, Error> {
+        let mut admin = self.connect().await?;
+        self.finish_cut_off_load(&mut admin, found).await?;
+        let tables = self.tables(&mut admin).await?;
+        let leaving = tables.reader_rows_of_heirs(found.server());
+        let is_leaving =
+            |hostgroup, server: Server<'_>| leaving.iter().any(|row| row.key() == (hostgroup, server.0, server.1));
+        let sessions = if leaving.iter().any(|row| row.is_usable()) {
+            self.checked_runtime_for_drain(&mut admin, &tables, found.server()).await?;
+            let mark = |row: ServerRow| {
+                if is_leaving(row.hostgroup, row.server()) { row.with_status("OFFLINE_SOFT") } else { row }
+            };
+            let image = tables.in_force().into_iter().map(mark).collect();
+            let load = Load { before: tables.memory.clone(), image, after: tables.memory.clone() };
+            match self.publish(&mut admin, found, &load).await {
+                // After somebody's edit at the same moment, the next look tries again.
+                Err(error) if error.trouble != Trouble::NotObeyed => return Err(error),
+                _ => 1,
+            }
+        } else {
+            let pool = self.pool(&mut admin).await?;
+            pool.iter().filter(|row| is_leaving(row.hostgroup, row.server())).map(|row| row.used).sum()
+        };
+        admin.close().await;
+        Ok(sessions)
+    }
+}
