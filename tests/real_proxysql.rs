@@ -93,18 +93,22 @@ impl ProxySql {
         admin.disconnect().await.unwrap();
     }
 
-    /// What must be the same before and after: the servers in memory, in force, and on disk.
     pub async fn servers(&self) -> BTreeMap<&'static str, Vec<String>> {
-        let mut admin = self.connect().await.unwrap();
-        let mut all = BTreeMap::new();
-        for table in ["mysql_servers", "runtime_mysql_servers", "disk.mysql_servers"] {
-            let sql = format!("SELECT * FROM {table} ORDER BY hostgroup_id, hostname, port");
-            let rows: Vec<Row> = admin.query(sql).await.unwrap();
-            all.insert(table, rows.into_iter().map(text).collect());
-        }
-        admin.disconnect().await.unwrap();
-        all
+        servers(self.admin).await
     }
+}
+
+/// What must be the same before and after: the servers in memory, in force, and on disk.
+pub async fn servers(admin: u16) -> BTreeMap<&'static str, Vec<String>> {
+    let mut admin = connect(admin).await.unwrap();
+    let mut all = BTreeMap::new();
+    for table in ["mysql_servers", "runtime_mysql_servers", "disk.mysql_servers"] {
+        let sql = format!("SELECT * FROM {table} ORDER BY hostgroup_id, hostname, port");
+        let rows: Vec<Row> = admin.query(sql).await.unwrap();
+        all.insert(table, rows.into_iter().map(text).collect());
+    }
+    admin.disconnect().await.unwrap();
+    all
 }
 
 /// A session with the admin port, of a real one or of the stand-in.

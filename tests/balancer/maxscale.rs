@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use galera_schema::balancer::{Absence, Fleet, Trouble};
+use galera_schema::config::{BalancerKind, PasswordSource};
 use galera_schema::failure::{ExitCode, Failure};
 
 use super::maxscale_server::{Shared, StandIn, State};
@@ -78,7 +79,10 @@ async fn the_master_comes_last_and_another_server_becomes_it() {
     let saved = drain(&fleet, "n1").await.unwrap();
     maxscale.state().servers[0].priority = 7;
     fleet.admit(&saved).await.unwrap();
-    assert_eq!(maxscale.state().servers[0].priority, 7);
+    {
+        let state = maxscale.state();
+        assert_eq!((state.servers[0].priority, state.use_priority, state.disable_master_failback), (7, false, true));
+    }
     // It becomes the master between the look and the order.
     let saved = fleet.remember("n3").await.unwrap();
     maxscale.state().master = "n3";
@@ -99,14 +103,59 @@ async fn a_drained_server_does_not_become_the_master() {
 }
 
 #[tokio::test]
-async fn a_master_whose_transactions_would_be_lost_is_named_before_anything_is_done() {
+async fn an_unknown_layout_is_refused_for_every_node_with_its_setting() {
+    type Layout = fn(&mut State);
+    let layouts: [(Layout, Option<&str>); 9] = [
+        (|it| it.loses_transactions = true, Some("maxctrl alter service rw transaction_replay=true")),
+        (|it| it.shared = Some(Arc::default()), Some("config_sync_cluster=galera")),
+        (|it| it.servers[1..].iter_mut().for_each(|it| it.priority = -1), Some("none can take its role")),
+        (|it| it.outsider = "n3", Some("n3 could become the master")),
+        (|it| (it.outsider, it.servers[2].priority) = ("n3", -1), Some("n3 could become the master")),
+        (|it| (it.outsider, it.use_priority, it.servers[0].priority) = ("n3", true, 1), Some("n3 could become")),
+        (|it| (it.outsider, it.use_priority, it.servers[2].priority) = ("n3", true, -1), None),
+        (
+            |it| (it.outsider, it.use_priority, it.servers[0].priority, it.servers[1].priority) = ("n3", true, 1, 2),
+            None,
+        ),
+        (|it| (it.outsider, it.routes_connections) = ("n3", true), None),
+    ];
+    for (at, (layout, expected)) in layouts.into_iter().enumerate() {
+        let maxscale = StandIn::start();
+        layout(&mut maxscale.state());
+        let fleet = fleet(maxscale.kind("mariadb", None));
+        for node in ["n1", "n2"] {
+            let failure = fleet.remember(node).await.err().map(Failure::from);
+            assert_eq!(failure.as_ref().map(|it| it.code), expected.map(|_| ExitCode::Refused), "layout {at}");
+            assert!(failure.zip(expected).is_none_or(|(it, words)| it.to_string().contains(words)), "layout {at}");
+        }
+        assert_eq!(maxscale.state().log, Vec::<String>::new());
+    }
+}
+
+#[tokio::test]
+async fn a_service_that_loses_its_master_during_a_drain_is_named() {
     let maxscale = StandIn::start();
-    maxscale.state().loses_transactions = true;
     let fleet = fleet(maxscale.kind("mariadb", None));
-    let failure = Failure::from(fleet.check().await.unwrap_err());
-    assert_eq!(failure.code, ExitCode::Refused, "{failure}");
-    assert!(failure.to_string().contains("maxctrl alter service rw transaction_replay=true"), "{failure}");
-    assert_eq!(maxscale.state().log, Vec::<String>::new());
+    fleet.prepare_drain("n2").await.unwrap();
+    drain(&fleet, "n2").await.unwrap();
+    maxscale.state().master = "n2";
+    let error = fleet.check_services_go_on().await.unwrap_err();
+    assert!(error.message.contains("service rw has lost its writer"), "{error}");
+}
+
+#[tokio::test]
+async fn a_token_that_has_run_out_is_fetched_again() {
+    let (maxscale, file) = (StandIn::start(), tempfile::NamedTempFile::new().unwrap());
+    let BalancerKind::MaxScale(mut kind) = maxscale.kind("", None) else { unreachable!() };
+    kind.token = Some(PasswordSource::Command(format!("cat {}", file.path().display())));
+    let fleet = fleet(BalancerKind::MaxScale(kind));
+    std::fs::write(&file, "t0ken").unwrap();
+    let saved = drain(&fleet, "n2").await.unwrap();
+    maxscale.state().token = Some("next");
+    let error = fleet.watch(&saved).await.unwrap_err();
+    assert!(error.trouble == Trouble::Forbidden && error.hints[0].contains("run out"), "{error:?}");
+    std::fs::write(&file, "next").unwrap();
+    fleet.admit(&saved).await.unwrap();
 }
 
 /// The drain was accepted, and whoever asked for it is gone before the monitor's next tick.
@@ -138,12 +187,13 @@ async fn a_drain_that_does_not_show_yet_is_taken_back() {
 async fn somebody_elses_maintenance_is_left_alone() {
     let maxscale = StandIn::start();
     let fleet = fleet(maxscale.kind("mariadb", None));
-    let saved = drain(&fleet, "n2").await.unwrap();
-    maxscale.state().servers[1].maintenance = true;
+    let saved = drain(&fleet, "n1").await.unwrap();
+    maxscale.state().servers[0].maintenance = true;
     let error = fleet.admit(&saved).await.unwrap_err();
-    assert!(error.trouble == Trouble::Refused && error.message.contains("Somebody put n2"), "{error}");
+    assert!(error.trouble == Trouble::Refused && error.message.contains("Somebody put n1"), "{error}");
     let state = maxscale.state();
-    assert!(state.servers[1].maintenance && !state.servers[1].draining, "only our drain is taken back");
+    assert!(state.servers[0].maintenance && !state.servers[0].draining, "only our drain is taken back");
+    assert_eq!((state.servers[0].priority, state.use_priority), (0, false));
 }
 
 #[tokio::test]
@@ -166,28 +216,27 @@ async fn a_restarted_server_is_never_a_drained_master() {
     assert_eq!((state.master, state.had_drained_master), ("n1", false));
 }
 
+/// An earlier release has drained it, or somebody has switched the sharing on since.
 #[tokio::test]
-async fn two_that_share_their_configuration_are_both_drained() {
+async fn a_node_returns_to_two_that_share_their_configuration() {
     let (pair, shared) = ([StandIn::start(), StandIn::start()], Arc::<Mutex<Shared>>::default());
     let each = pair.each_ref().map(|one| {
-        one.state().shared = Some(Arc::clone(&shared));
         let mut settings = settings(one.kind("mariadb", None));
         settings.name = one.port.to_string();
         settings
     });
     let both = Fleet::open(&each, &nodes(), 2).unwrap();
-    for node in ["n3", "n1"] {
-        let mut saved = drain(&both, node).await.unwrap();
-        both.shut(&mut saved).await.unwrap();
-        assert!(both.watch(&saved).await.unwrap().holds);
-        both.admit(&saved).await.unwrap();
-        for one in &pair {
-            let mut state = one.state();
-            state.sync();
-            assert_eq!((state.master, state.use_priority, state.servers[0].priority), ("n1", false, 0));
-        }
-        assert!(both.serves(node).await.unwrap());
+    let mut saved = drain(&both, "n1").await.unwrap();
+    both.shut(&mut saved).await.unwrap();
+    pair.iter().for_each(|one| one.state().shared = Some(Arc::clone(&shared)));
+    both.admit(&saved).await.unwrap();
+    for one in &pair {
+        let mut state = one.state();
+        state.sync();
+        assert_eq!((state.master, state.use_priority, state.servers[0].priority), ("n1", false, 0));
     }
+    assert!(both.serves("n1").await.unwrap());
+    assert_eq!(both.monitors().await.unwrap(), ["mxsmon", "mxssync", "mxsmon", "mxssync"]);
 }
 
 #[tokio::test]

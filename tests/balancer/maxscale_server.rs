@@ -37,6 +37,13 @@ pub struct State {
     /// The server that has got the lowest `wsrep_local_index` by a restart.
     pub restarted: &'static str,
     pub had_drained_master: bool,
+    /// A server that the service `rw` lacks.
+    pub outsider: &'static str,
+    /// The servers as the monitor has last stored them, for the next start.
+    pub journal: Vec<Server>,
+    pub starts: u64,
+    /// The token that is valid, in the place of `t0ken`.
+    pub token: Option<&'static str>,
     pub log: Vec<String>,
 }
 
@@ -126,8 +133,12 @@ impl State {
     }
 
     /// The servers, as monitors and services name them.
-    fn related(&self) -> Vec<Value> {
-        self.servers.iter().map(|server| json!({ "id": server.name, "type": "servers" })).collect()
+    fn related(&self, but: &str) -> Vec<Value> {
+        self.servers
+            .iter()
+            .filter(|server| server.name != but)
+            .map(|server| json!({ "id": server.name, "type": "servers" }))
+            .collect()
     }
 
     fn patch(&mut self, path: &str, sent: &Value) {
@@ -140,11 +151,27 @@ impl State {
                 server.priority = parameters["priority"].as_i64().unwrap();
             }
             None => {
-                self.use_priority = parameters["use_priority"].as_bool().unwrap();
-                self.disable_master_failback = parameters["disable_master_failback"].as_bool().unwrap();
+                self.use_priority = parameters["use_priority"].as_bool().unwrap_or(self.use_priority);
+                self.disable_master_failback =
+                    parameters["disable_master_failback"].as_bool().unwrap_or(self.disable_master_failback);
+                self.write_journal();
             }
         }
         self.choose(server.is_none());
+    }
+
+    /// The monitor does this when it stops, and when it sees a node change. The end of a maintenance is no such change.
+    pub fn write_journal(&mut self) {
+        self.journal = self.servers.clone();
+    }
+
+    pub fn crash(&mut self) {
+        self.starts += 1;
+        for (at, server) in self.servers.iter_mut().enumerate() {
+            (server.maintenance, server.draining) =
+                self.journal.get(at).map_or((false, false), |it| (it.maintenance, it.draining));
+        }
+        self.choose(true);
     }
 
     /// Fetches the shared configuration. Returns whether it was newer.
@@ -183,18 +210,24 @@ impl State {
         let mut words = request.split(' ');
         let (verb, path) = (words.next().unwrap(), words.next().unwrap());
         // admin:mariadb, looker:looker and a token.
-        if !["Basic YWRtaW46bWFyaWFkYg==", "Basic bG9va2VyOmxvb2tlcg==", "Bearer t0ken"].contains(&authorization) {
+        let token = format!("Bearer {}", self.token.unwrap_or("t0ken"));
+        if !["Basic YWRtaW46bWFyaWFkYg==", "Basic bG9va2VyOmxvb2tlcg==", &token].contains(&authorization) {
             return (401, r#"{"errors": [{"detail": "Access denied"}]}"#.into());
         }
         match (verb, path) {
             ("GET", "/v1/servers") => {
                 let master = self.master;
                 let servers: Vec<Value> = self.servers.iter_mut().map(|server| server.json(master)).collect();
+                if self.servers.iter().any(|it| it.name == master && it.maintenance) {
+                    self.choose(true);
+                }
                 (200, json!({ "data": servers }).to_string())
             }
             ("GET", "/v1/maxscale") => {
-                let parameters = json!({ "config_sync_cluster": self.shared.as_ref().map(|_| "galera") });
-                (200, json!({ "data": { "attributes": { "parameters": parameters } } }).to_string())
+                let [cluster, user] = ["galera", "mxssync"].map(|name| self.shared.as_ref().map(|_| name));
+                let parameters = json!({ "config_sync_cluster": cluster, "config_sync_user": user });
+                let attributes = json!({ "parameters": parameters, "started_at": self.starts.to_string() });
+                (200, json!({ "data": { "attributes": attributes } }).to_string())
             }
             ("GET", "/v1/monitors") => {
                 let parameters = json!({
@@ -205,7 +238,7 @@ impl State {
                 let monitor = json!({
                     "id": "galera", "type": "monitors",
                     "attributes": { "module": "galeramon", "parameters": parameters },
-                    "relationships": { "servers": { "data": self.related() } },
+                    "relationships": { "servers": { "data": self.related("") } },
                 });
                 (200, json!({ "data": [monitor] }).to_string())
             }
@@ -216,9 +249,14 @@ impl State {
                         "router": if self.routes_connections { "readconnroute" } else { "readwritesplit" },
                         "parameters": { "transaction_replay": !self.loses_transactions, "router_options": "synced" },
                     },
-                    "relationships": { "servers": { "data": self.related() } },
+                    "relationships": { "servers": { "data": self.related(self.outsider) } },
                 });
-                (200, json!({ "data": [service] }).to_string())
+                let reports = json!({
+                    "id": "reports", "type": "services",
+                    "attributes": { "router": "readconnroute", "parameters": { "router_options": "synced" } },
+                    "relationships": { "servers": { "data": self.related("n3") } },
+                });
+                (200, json!({ "data": [service, reports] }).to_string())
             }
             ("PATCH", _) => {
                 self.patch(path, sent);

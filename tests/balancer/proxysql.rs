@@ -610,3 +610,56 @@ async fn what_cannot_be_used_is_said_before_anything_is_done() {
     }
     assert_eq!(changes(&server), Vec::<String>::new());
 }
+
+#[tokio::test]
+async fn an_unknown_table_or_status_stops_a_drain_only_where_a_load_would_touch_it() {
+    type Change = fn(&mut State);
+    let changes_of_a_dba: [(Change, Option<&str>); 4] = [
+        (|it| it.future_groups = [vec![81], vec![]], Some("mysql_future_hostgroups holds edits that are not in force")),
+        (|it| it.future_groups = [vec![10], vec![10]], Some("mysql_future_hostgroups lays out host group 10")),
+        (|it| it.runtime.extend(rows("81,7,SHUNNED_AWS_BGD,1,1")), Some("46067 as SHUNNED_AWS_BGD")),
+        (|it| it.future_groups = [vec![81], vec![81]], None),
+    ];
+    for (change, refusal) in changes_of_a_dba {
+        let server = Server::start(MEMORY, None);
+        change(&mut server.state());
+        let error = of(&server).remember("n2").await.err();
+        assert_eq!(error.as_ref().map(|it| it.trouble), refusal.map(|_| Trouble::Refused));
+        assert!(error.zip(refusal).is_none_or(|(error, words)| error.message.contains(words)), "{refusal:?}");
+        assert!(changes(&server).is_empty());
+    }
+    // A node that is out returns all the same.
+    let server = Server::start(&format!("{MEMORY} 81,7,ONLINE,1,1"), None);
+    let saved = drain(&of(&server), "n2").await.unwrap();
+    server.state().runtime[3][4] = "SHUNNED_AWS_BGD".into();
+    of(&server).admit(&saved).await.unwrap();
+    assert_eq!(State::show(&tables(&server).1), format!("{MEMORY} 81,7,ONLINE,1,1"));
+}
+
+#[tokio::test]
+async fn the_readers_of_the_next_writer_leave_first_and_nothing_of_that_lasts() {
+    let server = Server::start(MEMORY, group(1, 2));
+    let (fleet, before) = (of(&server), tables(&server));
+    server.state().sessions = vec![("report".into(), 46062)];
+    assert_eq!(fleet.release_heirs(&fleet.remember("n1").await.unwrap()).await.unwrap(), 0);
+    assert!(changes(&server).is_empty(), "a backup has no heir");
+    let saved = fleet.remember("n3").await.unwrap();
+    for _ in 0..3 {
+        assert_eq!(fleet.release_heirs(&saved).await.unwrap(), 1);
+    }
+    let first_load = State::show(&server.state().loads[0]);
+    assert!(first_load.contains("30,2,OFFLINE_SOFT") && first_load.contains("10,3,ONLINE,300"), "{first_load}");
+    server.three_checks().await;
+    assert_eq!(tables(&server), before);
+}
+
+#[tokio::test]
+async fn a_server_that_takes_no_sessions_keeps_no_host_group_alive() {
+    for memory in
+        ["10,1,SHUNNED,1,1 10,2,SHUNNED,1,1 10,3,ONLINE,1,1", "10,1,ONLINE,0,1 10,2,ONLINE,1,0 10,3,ONLINE,1,1"]
+    {
+        let server = Server::start(&format!("{memory} 50,1,ONLINE,1,1 50,2,ONLINE,1,1"), None);
+        let error = of(&server).remember("n3").await.unwrap_err();
+        assert!(error.message.contains("n3 is the last server of host group 10"), "{error}");
+    }
+}

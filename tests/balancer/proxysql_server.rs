@@ -77,6 +77,8 @@ pub struct State {
     pub replication: bool,
     /// Another cluster behind it, down as a whole: the nodes 7 and 8 of the Galera group 110, 120, 130, 9110.
     pub neighbour: bool,
+    /// A table of host groups that no version has today: the `writer_hostgroup` of its rows in memory, and of those in force.
+    pub future_groups: [Vec<u32>; 2],
 }
 
 pub struct Server {
@@ -354,12 +356,18 @@ impl State {
                     "runtime_mysql_servers",
                     "mysql_galera_hostgroups",
                     "runtime_mysql_galera_hostgroups",
+                    "mysql_future_hostgroups",
+                    "runtime_mysql_future_hostgroups",
                 ]
                 .into_iter()
                 .chain(self.notes.keys().map(String::as_str))
                 .map(|name| vec![name.to_owned()])
                 .collect(),
             ),
+            _ if sql.ends_with("mysql_future_hostgroups") => {
+                let rows = &self.future_groups[usize::from(sql.contains("runtime_"))];
+                table(&["writer_hostgroup"], rows.iter().map(|hostgroup| vec![hostgroup.to_string()]).collect())
+            }
             _ if sql.starts_with("SELECT note FROM ") => one("note", &self.notes[&sql["SELECT note FROM ".len()..]]),
             "SELECT * FROM runtime_mysql_replication_hostgroups" => table(
                 &["writer_hostgroup", "reader_hostgroup"],

@@ -68,8 +68,12 @@ impl Site {
 
     /// Without a `server_dir` the nodes run the system's server, and can only be restarted.
     pub async fn of_server(name: &str, server_dir: Option<PathBuf>, extra_my_cnf: &str) -> Self {
-        let folder = server_dir.as_deref().and_then(Path::parent).unwrap_or(Path::new("")).display().to_string();
-        let options = Options { server_dir, extra_my_cnf: extra_my_cnf.into(), ..Options::default() };
+        Self::with_options(name, Options { server_dir, extra_my_cnf: extra_my_cnf.into(), ..Options::default() }).await
+    }
+
+    pub async fn with_options(name: &str, options: Options) -> Self {
+        let folder =
+            options.server_dir.as_deref().and_then(Path::parent).unwrap_or(Path::new("")).display().to_string();
         let sandbox = Scoped::up(name, &options).await.unwrap();
         let site = Self { sandbox };
         let script = include_str!("upgrade/site.sh")

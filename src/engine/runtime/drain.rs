@@ -244,6 +244,18 @@ pub(crate) async fn admit_when_ready(run: &mut ActiveRun<'_>, saved: &FleetSaved
     admit(run, saved, ready).await
 }
 
+/// Puts back a node that a balancer has closed again with an old state of the run's. Returns whether it serves. Another node may be
+/// drained meanwhile, so the run's own state is not changed.
+pub(crate) async fn admit_again(run: &ActiveRun<'_>, saved: &FleetSaved, ready: Ready) -> bool {
+    if ready.put_back(&run.connector, &run.fleet, saved).await.is_err() {
+        return false;
+    }
+    let name = &saved.node;
+    run.reporter
+        .hint(format!("A load balancer had taken {name} out again, as it was during its turn. It was put back."));
+    run.fleet.wait_until_served(saved).await.is_ok()
+}
+
 /// Reports that a node serves again. Returns the seconds since `started`.
 pub(crate) fn report_admitted(run: &ActiveRun<'_>, node: &str, started: Instant) -> f64 {
     let seconds = started.elapsed().as_secs_f64();

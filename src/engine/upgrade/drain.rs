@@ -174,6 +174,18 @@ impl Runner<'_> {
         Ok(String::new())
     }
 
+    /// Puts back the finished nodes that a balancer has closed again at its restart. The checks of the next step report a failure.
+    pub(super) async fn admit_returned_again(&self) {
+        let returned = self.plan.nodes.iter().filter(|node| self.saved_balancer_state(&node.name).is_none());
+        for saved in returned.filter_map(|node| self.read_note(&node.name, ADMITTED_NOTE_KEY)) {
+            if self.run.fleet.is_shut_again(&saved).await.unwrap_or(false)
+                && let Ok(ready) = drain::resync_and_wait_ready(self.connector, &saved).await
+            {
+                drain::admit_again(&self.run, &saved, ready).await;
+            }
+        }
+    }
+
     /// Puts a node back in rotation whose turn was abandoned before its server stopped.
     pub(super) async fn put_back(&mut self, node: &str) -> StepResult {
         if let Err(reason) = self.restore_own_state(node).await {

@@ -340,6 +340,9 @@ impl<'a> Runner<'a> {
             if step == Step::Start {
                 self.drain_again(node).await;
             }
+            if matches!(step, Step::Check | Step::Drain | Step::Stop | Step::Admit | Step::Health) {
+                Box::pin(self.admit_returned_again()).await;
+            }
             // Check the drain again after a resume, and after host commands that may have taken half an hour.
             self.touched |= step >= Step::Stop;
             // A balancer may be down with the host that reboots.

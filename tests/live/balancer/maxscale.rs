@@ -1,59 +1,56 @@
-//! A roll behind a real MaxScale: the one that `SCHEMA_TEST_MAXSCALE` names, or that is in PATH. Without one the test is
-//! ignored; `tests/balancer/maxscale.rs` has a stand-in for every machine.
+//! A real MaxScale: the one that `SCHEMA_TEST_MAXSCALE` names, or that is in PATH. Here are the layouts that are refused, with the
+//! advice for each; `contract/` has the known ones. Without a MaxScale these tests are ignored.
 
-use std::io::{Read, Write};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
-use std::time::Duration;
 
-use galera_schema::sandbox::workload::{Profile, Workload, fill, prepare};
-use galera_schema::sandbox::{Options, Scoped};
-use mysql_async::OptsBuilder;
-use serde_json::Value;
+use galera_schema::sandbox::{Error, Options, Sandbox, Scoped};
+use serde_json::{Value, json};
 
-use super::proxysql::failed;
+use crate::folders::assert_says;
 use crate::servers::{balancer, free_port};
 use crate::support::{Need, POLICY, Test, schema_with, until};
 
 pub fn tests() -> Vec<Test> {
     vec![
-        test!(Search, maxscale_lets_every_node_go)
+        test!(Search, the_advice_for_an_unknown_layout_lets_the_roll_run)
             .needs(Need { what: "MaxScale", is_met: || balancer("MaxScale").is_some() }),
     ]
 }
 
-const DATABASE: &str = "behind_maxscale";
-
-/// A MaxScale with `galeramon`. It ends with its test.
-struct MaxScale {
+/// A MaxScale with `galeramon`, the service `shop` at `port`, and the service `reports` with n1 and n2. It ends with its test.
+pub struct MaxScale {
     command: Command,
-    admin: u16,
-    port: u16,
+    pub admin: u16,
+    pub port: u16,
     child: Option<Child>,
 }
 
 impl Drop for MaxScale {
     fn drop(&mut self) {
-        self.stop();
+        self.kill();
     }
 }
 
 impl MaxScale {
-    fn new(program: &Path, sandbox: &Scoped, router: &str) -> Self {
+    /// The texts are further lines for `[maxscale]`, the monitor and `shop`. The servers have the priorities 10, 20 and 30.
+    pub fn new(sandbox: &Sandbox, core: &str, monitor: &str, service: &str) -> Self {
+        const LOGIN: &str = "user=maxscale\npassword=maxscale";
         let (admin, port) = (free_port(), free_port());
+        let servers = if service.contains("servers=") { "" } else { "servers=n1,n2,n3" };
         let mut text = format!(
-            "[maxscale]\nthreads=2\nadmin_host=127.0.0.1\nadmin_port={admin}\nadmin_secure_gui=false\n\
-             [monitor]\ntype=monitor\nmodule=galeramon\nservers=n1,n2,n3\nuser=maxscale\npassword=maxscale\n\
-             monitor_interval=500ms\n\
-             [service]\ntype=service\n{router}\nservers=n1,n2,n3\nuser=maxscale\n\
-             password=maxscale\n[listener]\ntype=listener\nservice=service\naddress=127.0.0.1\nport={port}\n"
+            "[maxscale]\nthreads=1\nadmin_host=127.0.0.1\nadmin_port={admin}\nadmin_gui=false\nadmin_secure_gui=false\n{core}\n\
+             [galera]\ntype=monitor\nmodule=galeramon\nservers=n1,n2,n3\n{LOGIN}\nmonitor_interval=500ms\n{monitor}\n\
+             [shop]\ntype=service\n{service}\n{servers}\n{LOGIN}\n\
+             [reports]\ntype=service\nrouter=readconnroute\nrouter_options=synced\nservers=n1,n2\n{LOGIN}\n\
+             [door]\ntype=listener\nservice=shop\naddress=127.0.0.1\nport={port}\n"
         );
-        for node in sandbox.nodes() {
+        for (node, priority) in sandbox.nodes().iter().zip([10, 20, 30]) {
             let (name, port) = (node.name(), node.port());
-            text += &format!("[{name}]\ntype=server\naddress=127.0.0.1\nport={port}\n");
+            text += &format!("[{name}]\ntype=server\naddress=127.0.0.1\nport={port}\npriority={priority}\n");
         }
-        let dir = sandbox.dir().join(format!("maxscale-{port}"));
-        let mut command = Command::new(program);
+        let (dir, program) = (sandbox.dir().join(format!("maxscale-{port}")), balancer("MaxScale").unwrap());
+        let mut command = Command::new(&program);
         for folder in ["log", "data", "cache", "pid", "persist"] {
             std::fs::create_dir_all(dir.join(folder)).unwrap();
             command.arg(format!("--{folder}dir={}", dir.join(folder).display()));
@@ -75,85 +72,104 @@ impl MaxScale {
         Self { command, admin, port, child: None }
     }
 
-    async fn start(&mut self) {
+    pub async fn start(&mut self) {
         self.child = Some(self.command.spawn().unwrap());
-        until("MaxScale has a master", async || self.master().is_some()).await;
+        let has_looked = |servers: Value| servers.to_string().contains("Synced");
+        until("MaxScale has seen the nodes", async || rest(self.admin, "GET", "servers", None).is_ok_and(has_looked))
+            .await;
     }
 
-    fn stop(&mut self) {
+    /// As a crash ends it.
+    pub fn kill(&mut self) {
         if let Some(mut child) = self.child.take() {
             let _ = child.kill();
             let _ = child.wait();
         }
     }
+}
 
-    /// What the REST API answers.
-    fn ask(&self, path: &str) -> std::io::Result<Value> {
-        let mut stream = std::net::TcpStream::connect(("127.0.0.1", self.admin))?;
-        // admin:mariadb, as it is after the installation.
-        write!(stream, "GET {path} HTTP/1.0\r\nAuthorization: Basic YWRtaW46bWFyaWFkYg==\r\n\r\n")?;
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer)?;
-        Ok(serde_json::from_str(answer.split_once("\r\n\r\n").map_or("", |(_, body)| body)).unwrap_or_default())
+/// A request to the REST API of a real MaxScale or of the stand-in, with the login that it has after the installation.
+pub fn rest(admin: u16, verb: &str, path: &str, parameters: Option<Value>) -> Result<Value, ureq::Error> {
+    let request = ureq::http::Request::builder().method(verb).uri(format!("http://127.0.0.1:{admin}/v1/{path}"));
+    let body = parameters.map(|it| json!({ "data": { "attributes": { "parameters": it } } }).to_string());
+    let request = request.header("Authorization", "Basic YWRtaW46bWFyaWFkYg==").body(body.unwrap_or_default())?;
+    let agent: ureq::Agent = ureq::Agent::config_builder().proxy(None).build().into();
+    Ok(serde_json::from_str(&agent.run(request)?.body_mut().read_to_string()?).unwrap_or_default())
+}
+
+/// The parameters of its servers and monitors, and which servers are closed.
+pub fn configuration(admin: u16) -> Vec<String> {
+    let mut lines = Vec::new();
+    for kind in ["servers", "monitors"] {
+        for resource in rest(admin, "GET", kind, None).unwrap()["data"].as_array().unwrap() {
+            let state = resource["attributes"]["state"].to_string();
+            let is_closed = state.contains("Maintenance") || state.contains("Drain");
+            lines.push(format!("{} closed={is_closed} {}", resource["id"], resource["attributes"]["parameters"]));
+        }
     }
+    lines.sort();
+    lines
+}
 
-    fn master(&self) -> Option<String> {
-        let servers = self.ask("/v1/servers").ok()?;
-        let is_master =
-            |server: &&Value| server["attributes"]["state"].as_str().is_some_and(|it| it.contains("Master"));
-        Some(servers["data"].as_array()?.iter().find(is_master)?["id"].as_str()?.to_owned())
+/// Sends each `maxctrl alter` of an advice as that program would.
+fn follow(advice: &str, admin: u16) {
+    for command in advice.split("maxctrl ").skip(1) {
+        let mut words = command.split_whitespace().map(|word| word.trim_end_matches([';', '.'])).peekable();
+        let query = words.next_if_eq(&"--skip-sync").map_or("", |_| "?sync=false");
+        assert_eq!(words.next(), Some("alter"));
+        let path = match words.next().unwrap() {
+            "maxscale" => format!("maxscale{query}"),
+            kind => format!("{kind}s/{}{query}", words.next().unwrap()),
+        };
+        let (name, value) = words.next().unwrap().split_once('=').unwrap();
+        rest(admin, "PATCH", &path, Some(json!({ name: serde_json::from_str::<Value>(value).unwrap() }))).unwrap();
     }
 }
 
-const ROUTERS: [&str; 2] =
-    ["router=readconnroute\nrouter_options=synced", "router=readwritesplit\ntransaction_replay=true"];
-
-/// The master comes last, and goes once another server has become it. No client notices anything.
-async fn maxscale_lets_every_node_go() -> Result<(), galera_schema::sandbox::Error> {
-    let program = balancer("MaxScale").unwrap();
-    let sandbox = Scoped::up("maxscale-live", &Options::default()).await?;
-    let first = &sandbox.nodes()[0];
-    first.execute("create user maxscale@'%' identified by 'maxscale'; grant all on *.* to maxscale@'%'").await?;
-    let clients = 8;
-    for router in ROUTERS {
-        // Anew for each workload: its clients begin with the same numbers.
-        prepare(&sandbox, DATABASE, clients).await?;
-        fill(&sandbox, DATABASE, 5_000, |_| ()).await?;
-        let mut proxy = MaxScale::new(&program, &sandbox, router);
-        proxy.start().await;
-        let own = std::fs::read_to_string(sandbox.schema_toml()).unwrap();
-        let (secret, config) = (sandbox.dir().join("maxscale-password"), sandbox.dir().join("maxscale.toml"));
-        std::fs::write(&secret, "mariadb\n").unwrap();
-        let text = format!(
-            "{}[[balancer]]\nkind = \"maxscale\"\naddress = \"http://127.0.0.1:{}\"\nuser = \"admin\"\npassword_file = \"{}\"\n{POLICY}",
-            own.split("[[balancer]]").next().unwrap(),
-            proxy.admin,
-            secret.display()
-        );
-        std::fs::write(&config, text).unwrap();
-        let profile = Profile { clients, database: DATABASE.into(), rows: 5_000, ..Profile::default() };
-        let opts = OptsBuilder::from_opts(sandbox.app_opts()?).tcp_port(proxy.port).prefer_socket(Some(false));
-        let workload = Workload::start(opts.into(), profile).unwrap();
-        // It is started again while a node is out.
-        for restarts in [false, true] {
-            let master = proxy.master();
-            let config = config.clone();
-            let run = tokio::task::spawn_blocking(move || {
-                let roll = format!("alter table {DATABASE}.orders force");
-                schema_with(&config, &["apply", "--yes", "--method", "rsu", "--accept=session-state-lost", "-e", &roll])
-            });
-            if restarts {
-                tokio::time::sleep(Duration::from_millis(1500)).await;
-                proxy.stop();
-                proxy.start().await;
-            }
-            run.await.unwrap().expect_code(0);
-            until("the master is where it was", async || proxy.master() == master).await;
-            if !restarts {
-                assert_eq!(failed(&workload, Duration::ZERO), [], "{router}");
-            }
+async fn the_advice_for_an_unknown_layout_lets_the_roll_run() -> Result<(), Error> {
+    const SPLIT: &str = "router=readwritesplit\ntransaction_replay=true";
+    const SHARED: &str = "config_sync_cluster=galera\nconfig_sync_user=maxscale\nconfig_sync_password=maxscale";
+    let sandbox = Scoped::up("maxscale-advice", &Options::default()).await?;
+    let account = "CREATE USER maxscale IDENTIFIED BY 'maxscale'; GRANT ALL ON *.* TO maxscale";
+    sandbox.nodes()[0].execute(&format!("{account}; CREATE DATABASE d; CREATE TABLE d.t (id INT PRIMARY KEY)")).await?;
+    let mut first_two = Vec::new();
+    for node in sandbox.nodes() {
+        let index =
+            "SELECT variable_value FROM information_schema.global_status WHERE variable_name = 'wsrep_local_index'";
+        first_two.extend((node.value(index).await?.as_deref() != Some("1")).then(|| node.name()));
+    }
+    let narrow = format!("{SPLIT}\nservers={}", first_two.join(","));
+    for (core, monitor, service, setting) in [
+        (SHARED, "", SPLIT, "config_sync_cluster=galera"),
+        ("", "root_node_as_master=true", SPLIT, "root_node_as_master=true"),
+        ("", "", "router=readwritesplit", "transaction_replay=false"),
+        ("", "", &narrow, "could become the master"),
+    ] {
+        let mut both = [(); 2].map(|()| MaxScale::new(&sandbox, core, monitor, service));
+        for maxscale in &mut both {
+            maxscale.start().await;
         }
-        workload.stop();
+        let own = std::fs::read_to_string(sandbox.schema_toml()).unwrap();
+        let addresses = both.each_ref().map(|it| format!("http://127.0.0.1:{}", it.admin));
+        let (head, config) = (own.split("[[balancer]]").next().unwrap(), sandbox.dir().join("maxscale.toml"));
+        let section =
+            format!("[[balancer]]\nkind = 'maxscale'\naddress = {addresses:?}\npassword_command = 'echo mariadb'");
+        std::fs::write(&config, format!("{head}{section}\n{POLICY}settle = '0s'")).unwrap();
+        let roll = ["--method=rsu", "--accept=session-state-lost", "-e", "ALTER TABLE d.t FORCE"];
+        let refused = schema_with(&config, &[&["plan", "--format=json"], &roll[..]].concat()).expect_code(3);
+        assert_says(&refused, &[setting]);
+        let advice = refused.stdout.lines().find(|line| line.contains("maxctrl")).unwrap();
+        let advice = advice.trim_end_matches(',').strip_suffix('"').unwrap().replace("\\\"", "\"");
+        both.iter().for_each(|maxscale| follow(&advice, maxscale.admin));
+        let before = both.each_ref().map(|it| configuration(it.admin));
+        schema_with(&config, &[&["apply", "--yes"], &roll[..]].concat()).expect_code(0);
+        assert_eq!(both.each_ref().map(|it| configuration(it.admin)), before, "{setting}");
+        if core == SHARED {
+            both.iter()
+                .for_each(|it| follow("maxctrl --skip-sync alter maxscale config_sync_cluster=\"galera\"", it.admin));
+            rest(both[0].admin, "PATCH", "servers/n3", Some(json!({ "priority": 33 }))).unwrap();
+            until("they share again", async || configuration(both[1].admin).concat().contains("\"priority\":33")).await;
+        }
     }
     Ok(())
 }

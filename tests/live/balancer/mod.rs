@@ -1,5 +1,6 @@
 //! Drains in front of real HAProxys, in every mode that undoes a drain or hides a session, of a real ProxySQL and a real MaxScale.
 
+mod contract;
 mod dns;
 mod haproxy;
 mod load;
@@ -31,6 +32,7 @@ use crate::support::{Test, until};
 pub fn tests() -> Vec<Test> {
     haproxy::tests()
         .into_iter()
+        .chain(contract::tests())
         .chain(dns::tests())
         .chain(load::tests())
         .chain(proxysql::tests())

@@ -174,7 +174,7 @@ async fn ended(child: Child) -> Ran {
 }
 
 /// Statements that failed, without those that lost against another writer: they do so without any drain.
-pub(super) fn failed(workload: &Workload, from: Duration) -> Vec<(String, usize)> {
+fn failed(workload: &Workload, from: Duration) -> Vec<(String, usize)> {
     let figures = workload.figures(Window { from, to: workload.now() });
     let failed = figures.failed.into_iter().filter(|(error, _)| !error.contains("1213"));
     failed.map(|(error, count)| (error.to_string(), count)).collect()

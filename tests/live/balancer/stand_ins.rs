@@ -28,7 +28,7 @@ async fn site(name: &str) -> Result<Site, Error> {
 }
 
 /// The sandbox's configuration with another balancer and policy.
-fn behind(sandbox: &Sandbox, balancer: &str, policy: &str) -> PathBuf {
+pub fn behind(sandbox: &Sandbox, balancer: &str, policy: &str) -> PathBuf {
     let own = std::fs::read_to_string(sandbox.schema_toml()).unwrap();
     let (head, upgrade) = (own.split("[[balancer]]").next().unwrap(), own.split_once("\n[upgrade]").unwrap().1);
     let config = sandbox.dir().join("stand-in.toml");

@@ -313,12 +313,7 @@ impl Turns {
             return false;
         }
         let Ok(ready) = self.wait_until_ready(nodes, plan, run, node).await else { return false };
-        if ready.put_back(&run.connector, &run.fleet, &saved).await.is_err() {
-            return false;
-        }
-        run.reporter
-            .hint(format!("A load balancer had taken {name} out again, as it was during its turn. It was put back."));
-        run.fleet.wait_until_served(&saved).await.is_ok()
+        drain::admit_again(run, &saved, ready).await
     }
 
     /// Waits until the node is Synced and can serve clients, making it rejoin if needed. The limit is `drain_timeout`, 10 s or more.
