@@ -21,8 +21,7 @@ pub(super) const IS_UNCERTIFIED_KEY: &str = "column_key = 'PRI' AND (data_type I
 
 /// How many commits the node has replayed since its start.
 pub(super) async fn replays(connector: &Connector, node: &Node) -> Result<u64, ClusterError> {
-    let read = async |session: &mut Session| Ok(session.wsrep_status().await?.number("wsrep_local_replays"));
-    Ok(connector.observe(node, read).await?.unwrap_or(0))
+    connector.observe(node, async |session: &mut Session| Ok(session.wsrep_status().await?.number("wsrep_local_replays"))).await
 }
 
 /// The tool's error for a commit that may be lost. `before` is the count of [`replays`] from before its transaction's updates.

@@ -351,7 +351,7 @@ impl<'a> Front<'a> {
         self.let_monitors_look().await;
     }
 
-    /// The next start after a run. Only HAProxy is reloaded instead: a start would forget that n3 serves no reports.
+    /// The next start after a run. HAProxy is reloaded instead, because only that stores its state.
     pub async fn restart(&mut self) {
         match self.kind {
             Kind::Haproxy => self.store_state("").await,
