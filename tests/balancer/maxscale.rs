@@ -292,3 +292,18 @@ async fn open_sessions_move_only_where_readwritesplit_can_get_another_master() {
         }
     }
 }
+
+#[tokio::test]
+async fn only_a_maintenance_that_a_crash_has_brought_back_is_the_runs_own() {
+    let maxscale = StandIn::start();
+    let fleet = fleet(maxscale.kind("mariadb", None));
+    let mut saved = drain(&fleet, "n2").await.unwrap();
+    fleet.shut(&mut saved).await.unwrap();
+    maxscale.state().write_journal();
+    fleet.admit(&saved).await.unwrap();
+    maxscale.state().crash();
+    assert!(fleet.is_shut_again(&saved).await.unwrap());
+    fleet.admit(&saved).await.unwrap();
+    maxscale.state().servers[1].maintenance = true;
+    assert!(!fleet.is_shut_again(&saved).await.unwrap());
+}

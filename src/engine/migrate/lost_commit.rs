@@ -21,7 +21,9 @@ pub(super) const IS_UNCERTIFIED_KEY: &str = "column_key = 'PRI' AND (data_type I
 
 /// How many commits the node has replayed since its start.
 pub(super) async fn replays(connector: &Connector, node: &Node) -> Result<u64, ClusterError> {
-    connector.observe(node, async |session: &mut Session| Ok(session.wsrep_status().await?.number("wsrep_local_replays"))).await
+    connector
+        .observe(node, async |session: &mut Session| Ok(session.wsrep_status().await?.number("wsrep_local_replays")))
+        .await
 }
 
 /// The tool's error for a commit that may be lost. `before` is the count of [`replays`] from before its transaction's updates.

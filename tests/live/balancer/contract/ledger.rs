@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use galera_schema::sandbox::{Error, Sandbox};
 use mysql_async::prelude::Queryable;
@@ -76,7 +76,7 @@ impl Ledger {
 
 /// A client without `ids` only reads.
 async fn work(number: usize, port: u16, ids: Option<Ids>, is_open: Arc<AtomicBool>) -> Tally {
-    let mut tally = Tally::default();
+    let (mut tally, began) = (Tally::default(), Instant::now());
     while is_open.load(Ordering::Relaxed) {
         let one_connection = async {
             let mut session = connect(port, if ids.is_some() { "web" } else { "report" }).await?;
@@ -91,7 +91,11 @@ async fn work(number: usize, port: u16, ids: Option<Ids>, is_open: Arc<AtomicBoo
             session.disconnect().await
         };
         if let Err(error) = one_connection.await {
-            tally.errors.push(format!("client {number}: {error}"));
+            tally.errors.push(format!(
+                "client {number}, request {}, after {:.1?}: {error}",
+                tally.requests,
+                began.elapsed()
+            ));
             tokio::time::sleep(PAUSE).await;
         }
     }

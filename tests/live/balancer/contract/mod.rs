@@ -208,7 +208,7 @@ async fn clients_notice_no_roll_and_no_restart(front: &mut Front<'_>) -> Result<
             ledger = Ledger::open(&front.ports(), Ids::FromDriver);
             ran = front.schema(&[command, &["--accept=session-state-lost@site"]].concat());
         }
-        ran.expect_code(0);
+        eprintln!("{}", ran.expect_code(0).stderr);
         ledger.close(front.sandbox).await?;
         front.comes_to(&before).await;
     }
