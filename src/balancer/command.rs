@@ -135,6 +135,7 @@ impl Command {
             notes,
             down: Vec::new(),
             services: Vec::new(),
+            donors: Default::default(),
         })
     }
 

@@ -7,6 +7,7 @@
 //! | No service loses its last server. | [`View::services`] | [`check_services_can_spare`] |
 //! | No service loses its server or its writer during a drain. | the same | [`Fleet::check_services_go_on`] |
 //! | A node that changes its role loses no session. | [`Balancer::release_heir`] | [`Fleet::release_heirs`] |
+//! | Nor does the donor of a restart, unless the user agrees. | [`View::donors`] | `upgrade/checks.rs` |
 //! | A plan sees a node that is out of rotation. | [`View::nodes`] | [`Fleet::check_all_serve`] |
 //! | All changes are recorded first, and restored item by item. | [`Balancer::remember`] | [`Fleet::admit`] |
 //! | A state of the run's that a crash brings back is taken back. | [`Balancer::is_shut`] | [`Fleet::is_shut_again`] |

@@ -57,7 +57,7 @@ pub use fleet::{Fleet, FleetSaved, Permit};
 pub(crate) use idle::by_user_and_host;
 pub use idle::{Client, Next, Proof, Rules};
 pub use kubernetes::{context_of, nodes_of};
-pub use view::{BalancerEntry, DownServer, NodeView, Route, Service, Standing, Traffic, View};
+pub use view::{BalancerEntry, Donors, DownServer, NodeView, Route, Service, Standing, Traffic, View};
 
 /// Every address of every node, `IP:PORT`.
 type Addresses = BTreeMap<String, Vec<String>>;

@@ -101,6 +101,24 @@ pub struct View {
     /// Empty where the balancer cannot tell.
     #[serde(skip)]
     pub services: Vec<Service>,
+    #[serde(skip)]
+    pub donors: Donors,
+}
+
+/// What a balancer does with the sessions on a node that serves a state transfer, as one does for each restart of another.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Donors {
+    /// As far as is known.
+    #[default]
+    Kept,
+    KeptWithMariabackup,
+    Dropped,
+}
+
+impl Donors {
+    pub(crate) fn are_dropped_with(self, sst_method: &str) -> bool {
+        self == Self::Dropped || self == Self::KeptWithMariabackup && sst_method != "mariabackup"
+    }
 }
 
 /// What clients of a balancer rely on: a backend, a host group or a service.

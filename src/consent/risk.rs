@@ -198,6 +198,7 @@ risks! {
         ReplicationStarts "replication-starts" "a node's start would run a replication connection that is stopped",
         SstDiscards "sst-discards" "an SST discards what only one node holds, such as the rows of a MyISAM table",
         BalancerOnHost "balancer-on-host" "a [reboot](../guides/upgrade-mariadb.md#restarts-and-reboots) also ends a load balancer",
+        DonorDropped "donor-dropped" "[MaxScale](../deploy/load-balancers.md#maxscale) closes the sessions on the node that is the donor of a restart",
         Protocol "protocol" "it is unknown whether the old server can join",
         Provider "provider" "your own `install` could bring back a provider that cannot join",
         ErrorLog "error-log" "the node at which [the run has stopped](../guides/upgrade-mariadb.md#when-something-goes-wrong) has a bad log line",

@@ -42,6 +42,7 @@ pub(super) fn all(subject: &Subject) -> Vec<Check> {
         backup(subject),
     ];
     checks.extend(moved_sessions(subject));
+    checks.extend(dropped_donors(subject));
     checks.extend(order(subject));
     checks.extend(lost_commands(subject));
     checks.extend(super::roles::checks(subject));
@@ -453,12 +454,19 @@ fn balancer(subject: &Subject) -> Check {
     Check::pass("load-balancer", "Every load balancer answers and knows every node.")
 }
 
-/// A node that a balancer sends nothing to is left like that, and does not serve after its turn either. It may be one
-/// of those that have to serve while another is away; the run would find that in the middle.
 /// The master comes last, and its move is the certain one.
 fn moved_sessions(subject: &Subject) -> Option<Check> {
     let cause = subject.pending.iter().rev().find_map(|node| subject.around.moves_sessions.get(node))?;
     Some(Check::fail(Risk::SessionStateLost.code(), cause).acceptable())
+}
+
+fn dropped_donors(subject: &Subject) -> Option<Check> {
+    let balancer = subject.around.drops_donors.as_ref().filter(|_| !subject.pending.is_empty())?;
+    let text = format!(
+        "While a node joins again, another one is its donor, and {balancer} closes the sessions there. It keeps them if the nodes have \
+         wsrep_sst_method=mariabackup, and its monitor has available_when_donor=true."
+    );
+    Some(Check::fail(Risk::DonorDropped.code(), text).acceptable())
 }
 
 /// Says why the nodes do not go in the order that the operator has given.
@@ -476,6 +484,8 @@ fn lost_commands(subject: &Subject) -> Option<Check> {
     (!lost.is_empty()).then(|| Check::fail(Risk::LostCommands.code(), text).acceptable())
 }
 
+/// A node that a balancer sends nothing to is left like that, and does not serve after its turn either. It may be one
+/// of those that have to serve while another is away; the run would find that in the middle.
 fn in_service(subject: &Subject) -> Check {
     let code = "in-service";
     let around = subject.around;

@@ -45,6 +45,8 @@ pub(crate) struct Surroundings {
     pub undrainable: BTreeMap<String, Undrainable>,
     /// By node: why its turn would move open sessions to another node. Empty if the site has answered that question.
     pub moves_sessions: BTreeMap<String, String>,
+    /// A balancer that closes the sessions on a donor.
+    pub drops_donors: Option<String>,
     /// By node: the variables that a file or the command line sets, in lower case. A node is missing where that could not be
     /// read.
     pub configured: BTreeMap<String, BTreeSet<String>>,
@@ -171,6 +173,7 @@ impl Default for Surroundings {
             balancer_trouble: Vec::new(),
             undrainable: BTreeMap::new(),
             moves_sessions: BTreeMap::new(),
+            drops_donors: None,
             out_of_service: BTreeMap::new(),
             last: Vec::new(),
             configured: BTreeMap::new(),

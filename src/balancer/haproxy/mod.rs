@@ -263,6 +263,7 @@ impl HaProxy {
             notes,
             down,
             services: self.backends.iter().map(|backend| self.service(backend, servers)).collect(),
+            donors: Default::default(),
         })
     }
 

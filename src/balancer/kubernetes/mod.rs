@@ -114,6 +114,7 @@ impl Kubernetes {
             notes: self.api.ignored_fields_note().into_iter().collect(),
             down: Vec::new(),
             services: Vec::new(),
+            donors: Default::default(),
         }
     }
 

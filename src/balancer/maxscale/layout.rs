@@ -5,7 +5,7 @@
 use serde_json::Value;
 
 use super::Server;
-use crate::balancer::{Service, UnknownLayout};
+use crate::balancer::{Donors, Service, UnknownLayout};
 
 /// The resources of the REST API.
 pub(super) struct Layout {
@@ -77,6 +77,16 @@ impl Layout {
         users.sort();
         users.dedup();
         users
+    }
+
+    /// Galeramon closes all sessions on a server that is not Synced (`Monitor::hangup_failed_servers`), also for the second of an IST.
+    pub(super) fn donors<'a>(&self, nodes: impl Iterator<Item = &'a String>) -> Donors {
+        let mut monitors = nodes.filter_map(|server| self.monitor_of(server));
+        if monitors.all(|monitor| parameter(monitor, "available_when_donor") == true) {
+            Donors::KeptWithMariabackup
+        } else {
+            Donors::Dropped
+        }
     }
 
     /// `name_of` gives the node's name for a server that is one.
@@ -151,7 +161,18 @@ impl Layout {
             return Some(UnknownLayout::new(setting, USE_READWRITESPLIT));
         }
         Some(match (router(service), parameter(service, "router_options").as_str().unwrap_or("running")) {
-            ("readwritesplit", _) if parameter(service, "transaction_replay") == true => return None,
+            ("readwritesplit", _) if parameter(service, "transaction_replay") == true => {
+                let checksum = parameter(service, "transaction_replay_checksum").as_str().filter(|it| *it != "full")?;
+                UnknownLayout::new(
+                    format!(
+                        "The service {name} has transaction_replay_checksum={checksum}. When the master changes, an open transaction can \
+                         then commit with another id than its client was given."
+                    ),
+                    format!(
+                        "For sessions that begin afterwards, this prevents it: maxctrl alter service {name} transaction_replay_checksum=full"
+                    ),
+                )
+            }
             // RWSplitSession::trx_target_still_valid
             ("readwritesplit", _) => UnknownLayout::new(
                 format!(

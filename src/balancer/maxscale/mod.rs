@@ -222,6 +222,7 @@ impl MaxScale {
             notes,
             down,
             services,
+            donors: layout.donors(self.servers.values()),
         })
     }
 

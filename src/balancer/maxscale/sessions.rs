@@ -28,7 +28,7 @@ impl MaxScale {
         };
         let names = Vec::from_iter(layout.services_on(monitor).filter(|it| router(it) == "readwritesplit").map(id));
         Ok((!names.is_empty()).then(|| {
-            format!("{cause} The open sessions of service {} then lose their LAST_INSERT_ID().", names.join(" and "))
+            format!("{cause} The open sessions of service {} then lose their LAST_INSERT_ID(), and an open transaction that has drawn an id fails.", names.join(" and "))
         }))
     }
 }

@@ -256,6 +256,7 @@ impl ProxySql {
             last: Vec::new(),
             notes: self.describe_drains_on_disk(admin, tables).await,
             services: self.services(tables),
+            donors: Default::default(),
         })
     }
 

@@ -104,6 +104,7 @@ pub(super) async fn gather(
         last: balancers.last,
         undrainable: balancers.undrainable,
         moves_sessions: balancers.moves_sessions,
+        drops_donors: balancers.drops_donors,
         configured,
         host_trouble: host.trouble,
         host_names: host.names,
@@ -189,6 +190,7 @@ struct BalancerFacts {
     last: Vec<String>,
     undrainable: BTreeMap<String, Undrainable>,
     moves_sessions: BTreeMap<String, String>,
+    drops_donors: Option<String>,
 }
 
 async fn balancers(
@@ -203,6 +205,10 @@ async fn balancers(
             for view in views {
                 for node in nodes.iter().filter(|node| !view.serves(&node.node)) {
                     facts.out_of_service.entry(node.node.clone()).or_default().push(view.balancer.clone());
+                }
+                let mut methods = nodes.iter().filter_map(|node| node.facts.as_ref().ok()?.global("wsrep_sst_method"));
+                if methods.any(|method| view.donors.are_dropped_with(method)) {
+                    facts.drops_donors = Some(view.balancer);
                 }
                 facts.last.extend(view.last);
             }

@@ -122,7 +122,13 @@ fn follow(advice: &str, admin: u16) {
             kind => format!("{kind}s/{}{query}", words.next().unwrap()),
         };
         let (name, value) = words.next().unwrap().split_once('=').unwrap();
-        rest(admin, "PATCH", &path, Some(json!({ name: serde_json::from_str::<Value>(value).unwrap() }))).unwrap();
+        rest(
+            admin,
+            "PATCH",
+            &path,
+            Some(json!({ name: serde_json::from_str(value).unwrap_or_else(|_| json!(value)) })),
+        )
+        .unwrap();
     }
 }
 
@@ -143,6 +149,12 @@ async fn the_advice_for_an_unknown_layout_lets_the_roll_run() -> Result<(), Erro
         (SHARED, "", SPLIT, "config_sync_cluster=galera"),
         ("", "root_node_as_master=true", SPLIT, "root_node_as_master=true"),
         ("", "", "router=readwritesplit", "transaction_replay=false"),
+        (
+            "",
+            "",
+            &format!("{SPLIT}\ntransaction_replay_checksum=result_only"),
+            "transaction_replay_checksum=result_only",
+        ),
         ("", "", &narrow, "could become the master"),
     ] {
         let mut both = [(); 2].map(|()| MaxScale::new(&sandbox, core, monitor, service));

@@ -109,11 +109,12 @@ async fn maxscales_master_moves_only_with_an_answer() -> Result<(), Error> {
     schema_with(&config, &["resume", ANSWER]).expect_code(0);
     assert!(has_moved());
 
-    schema_with(&config, &[&RESTART[..], &[ANSWER]].concat()).expect_code(0);
+    assert_says(&schema_with(&config, &[&RESTART[..], &[ANSWER]].concat()).expect_code(3), &["donor-dropped"]);
+    schema_with(&config, &[&RESTART[..], &[ANSWER, "--accept=donor-dropped"]].concat()).expect_code(0);
     assert!(has_moved());
     let config = behind(&site.sandbox, &balancer, &policy.replace("accept = [", "accept = ['session-state-lost', "));
     let plan = schema_with(&config, &["plan", "--format=json", "-e", "ALTER TABLE d.t FORCE"]).expect_code(0);
     assert!(plan.stdout.contains("\"RSU\"") && !plan.stdout.contains("SHADOW-TABLE"), "{}", plan.stdout);
-    schema_with(&config, &["upgrade", "plan", "--restart"]).expect_code(0);
+    schema_with(&config, &["upgrade", "plan", "--restart", "--accept=donor-dropped"]).expect_code(0);
     Ok(())
 }

@@ -41,8 +41,13 @@ pub enum Kind {
 
 impl Kind {
     pub fn sandbox_options(self, peers: usize) -> Options {
-        if !matches!(self, Self::Haproxy) {
-            return Options::default();
+        match self {
+            Self::Haproxy => {}
+            // Only with this method does MaxScale keep the sessions on a donor.
+            Self::MaxScale { .. } => {
+                return Options { extra_my_cnf: "wsrep_sst_method = mariabackup".into(), ..Options::default() };
+            }
+            _ => return Options::default(),
         }
         let backends = vec!["galera".to_owned(), "reports".to_owned()];
         let one = HaproxyOptions { backends, server_state_file: true, ..HaproxyOptions::default() };
@@ -115,7 +120,8 @@ impl<'a> Front<'a> {
             }),
             Kind::MaxScale { monitor, service } => {
                 for _ in 0..count {
-                    let mut maxscale = MaxScale::new(sandbox, "", monitor, service);
+                    let mut maxscale =
+                        MaxScale::new(sandbox, "", &format!("available_when_donor=true\n{monitor}"), service);
                     maxscale.start().await;
                     programs.push(Program::MaxScale(maxscale));
                 }

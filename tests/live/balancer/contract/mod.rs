@@ -23,7 +23,7 @@ const PROXYSQL: Need = Need { what: "ProxySQL", is_met: || balancer("ProxySQL").
 const MAXSCALE: Need = Need { what: "MaxScale", is_met: || balancer("MaxScale").is_some() };
 
 const SPLIT: &str = "router=readwritesplit\ntransaction_replay=true";
-/// The known layouts of MaxScale: the monitor's settings, the service's, and whether the servers have priorities.
+/// The known layouts of MaxScale: further settings of the monitor, and those of the application's service.
 const MAXSCALE_LAYOUTS: [(&str, Kind); 6] = [
     ("readwritesplit", Kind::MaxScale { monitor: "", service: SPLIT }),
     ("sticky_master", Kind::MaxScale { monitor: "disable_master_failback=true", service: SPLIT }),
@@ -58,7 +58,7 @@ pub fn tests() -> Vec<Test> {
     all
 }
 
-const INDEX: &str = "ALTER TABLE d.t FORCE";
+const REBUILD: &str = "ALTER TABLE d.t FORCE";
 const RESTART: [&str; 4] = ["upgrade", "run", "--yes", "--restart"];
 
 async fn play(kind: Kind, peers: &[usize]) -> Result<(), Error> {
@@ -171,13 +171,13 @@ async fn a_crash_neither_ends_a_drain_nor_brings_one_back(front: &mut Front<'_>)
 }
 
 async fn a_plan_sees_a_node_that_is_out(front: &Front<'_>) {
-    let method = |arguments: &[&str]| front.schema(&[&["plan", "--format=json", "-e", INDEX], arguments].concat());
+    let method = |arguments: &[&str]| front.schema(&[&["plan", "--format=json", "-e", REBUILD], arguments].concat());
     let answer = "--accept=session-state-lost";
     assert!(!method(&[answer]).expect_code(0).stdout.contains("SHADOW-TABLE"));
     front.take_out("n2", true).await;
     assert_says(&method(&[answer]).expect_code(0), &["SHADOW-TABLE"]);
     assert_says(&method(&[answer, "--method=rsu"]).expect_code(3), &["Node n2 is out of rotation"]);
-    front.schema(&["apply", "--yes", answer, "-e", INDEX]).expect_code(0);
+    front.schema(&["apply", "--yes", answer, "-e", REBUILD]).expect_code(0);
     front.take_out("n2", false).await;
 }
 
@@ -190,7 +190,7 @@ async fn a_pool_that_stays_gets_a_copy(front: &Front<'_>) {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     });
-    let ran = front.schema(&["apply", "--yes", "--accept=session-state-lost", "-e", INDEX]);
+    let ran = front.schema(&["apply", "--yes", "--accept=session-state-lost", "-e", REBUILD]);
     assert!(!pool.is_finished(), "the pool has lost its connection");
     pool.abort();
     assert_says(&ran.expect_code(0), &["so the table is copied"]);
@@ -198,7 +198,7 @@ async fn a_pool_that_stays_gets_a_copy(front: &Front<'_>) {
 
 async fn clients_notice_no_roll_and_no_restart(front: &mut Front<'_>) -> Result<(), Error> {
     let before = front.configuration().await;
-    for command in [&["apply", "--yes", "--method=rsu", "-e", INDEX][..], &RESTART] {
+    for command in [&["apply", "--yes", "--method=rsu", "-e", REBUILD][..], &RESTART] {
         let mut ledger = Ledger::open(&front.ports(), Ids::InSql);
         let mut ran = front.schema(command);
         if ran.code == 3 && front.kind.moves_sessions() {
