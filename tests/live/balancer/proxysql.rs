@@ -33,6 +33,7 @@ pub fn tests() -> Vec<Test> {
         test!(Search, proxysql_with_a_dba_at_work),
         test!(Search, proxysql_with_a_failover_to_the_standby),
         test!(Search, proxysql_knows_a_node_that_is_away),
+        test!(Search, proxysql_renews_its_pool_as_the_plan_advises),
     ];
     tests.map(|test| test.needs(Need { what: "ProxySQL", is_met: || balancer("ProxySQL").is_some() })).into()
 }
@@ -504,5 +505,32 @@ async fn proxysql_knows_a_node_that_is_away() -> Outcome {
         let said = schema_with(&config, &plan).stdout;
         assert_eq!(said.contains(&format!("--gone-node 127.0.0.1:{port}")), is_away, "{said}");
     }
+    Ok(())
+}
+
+async fn proxysql_renews_its_pool_as_the_plan_advises() -> Outcome {
+    let (sandbox, proxies, config) = cluster(1).await;
+    sandbox.nodes()[0]
+        .execute("CREATE DATABASE d; CREATE TABLE d.t (id INT PRIMARY KEY, n INT); INSERT d.t VALUES (1, 1)")
+        .await?;
+    ONE_WRITER[0].apply(&proxies, &sandbox).await;
+    let opts = OptsBuilder::from_opts(sandbox.app_opts()?).tcp_port(proxies[0].port).prefer_socket(Some(false));
+    let opts = opts.max_allowed_packet(Some(1 << 20)).wait_timeout(Some(60));
+    let second_column = async || {
+        let mut session = Conn::new(opts.clone()).await.unwrap();
+        let row: mysql_async::Row = session.exec_first("SELECT * FROM d.t WHERE id = ?", (1,)).await.unwrap().unwrap();
+        session.disconnect().await.unwrap();
+        row.columns()[1].name_str().into_owned()
+    };
+    assert_eq!(second_column().await, "n");
+    let change = ["apply", "--yes", "-e", "ALTER TABLE d.t ADD cents BIGINT; ALTER TABLE d.t DROP n"];
+    let advice = ["mysql-connection_max_age_ms", "mysql-ping_interval_server_msec"];
+    assert_says(&schema_with(&config, &change).expect_code(0), &advice);
+    // That interval has its default of 10 s.
+    for (age, seconds) in [(1000, 12), (0, 0)] {
+        proxies[0].run_all(&[format!("SET {}={age}", advice[0]), "LOAD MYSQL VARIABLES TO RUNTIME".into()]).await;
+        tokio::time::sleep(Duration::from_secs(seconds)).await;
+    }
+    assert_eq!(second_column().await, "cents");
     Ok(())
 }

@@ -1,6 +1,7 @@
 //! Whole runs on real nodes, behind the stand-ins for the balancers that no package carries.
 
 use std::path::PathBuf;
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use galera_schema::sandbox::{Error, Sandbox};
@@ -9,11 +10,17 @@ use super::maxscale_server::StandIn;
 use super::proxysql_server::{Group, Server, State, rows};
 use crate::folders::assert_says;
 use crate::resume::Running;
-use crate::support::{POLICY, Test, schema_with};
+use crate::servers::free_port;
+use crate::support::{POLICY, Test, schema_with, until};
 use crate::upgrade::Site;
 
 pub fn tests() -> Vec<Test> {
-    vec![test!(Full, a_run_leaves_proxysql_as_it_found_it), test!(Full, maxscales_master_moves_only_with_an_answer)]
+    vec![
+        test!(Full, a_run_leaves_proxysql_as_it_found_it),
+        test!(Full, maxscales_master_moves_only_with_an_answer),
+        test!(Full, a_run_ends_the_maintenance_that_a_crash_brings_back),
+        test!(Full, an_untrusted_certificate_gets_its_cause_and_a_remedy),
+    ]
 }
 
 const RESTART: [&str; 6] = ["upgrade", "run", "--yes", "--restart", "--only", "n1"];
@@ -116,5 +123,64 @@ async fn maxscales_master_moves_only_with_an_answer() -> Result<(), Error> {
     let plan = schema_with(&config, &["plan", "--format=json", "-e", "ALTER TABLE d.t FORCE"]).expect_code(0);
     assert!(plan.stdout.contains("\"RSU\"") && !plan.stdout.contains("SHADOW-TABLE"), "{}", plan.stdout);
     schema_with(&config, &["upgrade", "plan", "--restart", "--accept=donor-dropped"]).expect_code(0);
+    Ok(())
+}
+
+async fn a_run_ends_the_maintenance_that_a_crash_brings_back() -> Result<(), Error> {
+    let (site, maxscale) = (site("maxscale-crash").await?, StandIn::start());
+    maxscale.state().servers.iter_mut().for_each(|server| server.connections = 0);
+    maxscale.state().routes_connections = true;
+    let balancer =
+        format!("kind = 'maxscale'\naddress = 'http://127.0.0.1:{}'\npassword_command = 'echo mariadb'", maxscale.port);
+    let config = behind(&site.sandbox, &balancer, POLICY);
+    let roll = ["apply", "--yes", "--method=rsu", "-e", "ALTER TABLE d.t FORCE"];
+    for command in [&roll[..], &["upgrade", "run", "--yes", "--restart", "--accept=donor-dropped"]] {
+        let mut run = Running::in_step(&config, command);
+        assert!(run.until("drained", 1));
+        maxscale.state().write_journal();
+        assert!(run.until("drain_started", 1));
+        maxscale.state().crash();
+        assert!(maxscale.state().servers[1].maintenance, "the crash has brought nothing back");
+        run.let_go();
+        assert_eq!(run.end_with_reason().0, 0);
+        assert!(!maxscale.state().servers.iter().any(|it| it.maintenance || it.draining));
+    }
+    Ok(())
+}
+
+/// `openssl s_server` stands in for the REST API. It answers each request with a page that is no JSON.
+async fn an_untrusted_certificate_gets_its_cause_and_a_remedy() -> Result<(), Error> {
+    const REMEDY: &str = "-addext basicConstraints=critical,CA:FALSE";
+    let folder = tempfile::tempdir().unwrap();
+    let openssl = |words: String| {
+        let mut command = Command::new("openssl");
+        command.args(words.split_whitespace()).current_dir(&folder).stdout(Stdio::null()).stderr(Stdio::null());
+        command.spawn().unwrap()
+    };
+    for (address, options, ca, cause) in [
+        ("127.0.0.1", "-addext basicConstraints=critical,CA:TRUE", "ca = 'pem'", Some(REMEDY)),
+        ("127.0.0.1", REMEDY, "", Some("signed by an authority that is not configured")),
+        ("127.0.0.9", REMEDY, "ca = 'pem'", Some("not valid for name")),
+        ("127.0.0.1", REMEDY, "ca = 'pem'", None),
+    ] {
+        let request =
+            "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -keyout key -out pem -subj /CN=maxscale";
+        assert!(openssl(format!("{request} -addext subjectAltName=IP:{address} {options}")).wait().unwrap().success());
+        let port = free_port();
+        let mut server = openssl(format!("s_server -www -accept 127.0.0.1:{port} -key key -cert pem"));
+        until("the server listens", async || std::net::TcpStream::connect(("127.0.0.1", port)).is_ok()).await;
+        let config = folder.path().join("schema.toml");
+        let text = format!(
+            "[cluster]\nnodes = [{{ name = 'n1', address = 'unix:{}/none' }}]\n\
+             [[balancer]]\nkind = 'maxscale'\naddress = 'https://127.0.0.1:{port}'\npassword_command = 'echo mariadb'\n{ca}",
+            folder.path().display()
+        );
+        std::fs::write(&config, text).unwrap();
+        let status = schema_with(&config, &["status", "--format=json"]);
+        server.kill().unwrap();
+        server.wait().unwrap();
+        assert_says(&status, &[cause.unwrap_or("unexpected format")]);
+        assert_eq!(status.stdout.contains("is not trusted"), cause.is_some(), "{}", status.stdout);
+    }
     Ok(())
 }
