@@ -25,7 +25,7 @@ impl Tables {
 }
 
 impl ProxySql {
-    /// Returns how many sessions still read there. One that may have come before the mark counts too.
+    /// Returns how many sessions still read there.
     pub(super) async fn release_readers_of_heir(&self, found: &BeforeDrain) -> Result<u64, Error> {
         let mut admin = self.connect().await?;
         self.finish_cut_off_load(&mut admin, found).await?;
@@ -33,7 +33,7 @@ impl ProxySql {
         let leaving = tables.reader_rows_of_heirs(found.server());
         let is_leaving =
             |hostgroup, server: Server<'_>| leaving.iter().any(|row| row.key() == (hostgroup, server.0, server.1));
-        let sessions = if leaving.iter().any(|row| row.is_usable()) {
+        if leaving.iter().any(|row| row.is_usable()) {
             self.checked_runtime_for_drain(&mut admin, &tables, found.server()).await?;
             let mark = |row: ServerRow| {
                 if is_leaving(row.hostgroup, row.server()) { row.with_status("OFFLINE_SOFT") } else { row }
@@ -41,14 +41,13 @@ impl ProxySql {
             let image = tables.in_force().into_iter().map(mark).collect();
             let load = Load { before: tables.memory.clone(), image, after: tables.memory.clone() };
             match self.publish(&mut admin, found, &load).await {
-                // After somebody's edit at the same moment, the next look tries again.
-                Err(error) if error.trouble != Trouble::NotObeyed => return Err(error),
-                _ => 1,
+                // Somebody has edited the table at this moment. Without the mark a session may come, so the caller must look again.
+                Err(error) if error.trouble == Trouble::NotObeyed => return Ok(1),
+                published => published?,
             }
-        } else {
-            let pool = self.pool(&mut admin).await?;
-            pool.iter().filter(|row| is_leaving(row.hostgroup, row.server())).map(|row| row.used).sum()
-        };
+        }
+        let pool = self.pool(&mut admin).await?;
+        let sessions = pool.iter().filter(|row| is_leaving(row.hostgroup, row.server())).map(|row| row.used).sum();
         admin.close().await;
         Ok(sessions)
     }
