@@ -146,8 +146,19 @@ pub enum Weighing {
     Stall(Stall, oneshot::Sender<Reply>),
     /// How many commits the node has replayed.
     Replays(oneshot::Sender<u64>),
-    /// A transaction has committed that began at this count of replays. An error says that it may be lost.
-    Committed { replays: u64, answer: oneshot::Sender<Reply> },
+    /// The tables of a database whose rows a cascade deletes under a key that Galera does not certify.
+    UnseenCascades(String, oneshot::Sender<Vec<TableName>>),
+    /// A transaction has committed. An error says that it may be lost.
+    Committed(Exposure, oneshot::Sender<Reply>),
+}
+
+/// Why a replay of its commit could lose a transaction.
+#[derive(Clone, Debug)]
+pub struct Exposure {
+    /// The tables under an unseen cascade that it may update.
+    pub tables: BTreeSet<TableName>,
+    /// How many commits the node had replayed before that.
+    pub replays: u64,
 }
 
 /// A completed statement that has come again, and is in doubt.
@@ -225,8 +236,7 @@ pub struct Change {
     pub settles: Vec<EarlyCommit>,
     /// The announced row changes of that transaction.
     pub commits: Vec<Committed>,
-    /// The node's count of replays from before that transaction's updates, if a replay could lose it.
-    pub replays: Option<u64>,
+    pub exposure: Option<Exposure>,
     /// The session is not in autocommit mode, so the client expects that it can roll a row change back.
     pub expects_rollback: bool,
     pub occasion: Occasion,

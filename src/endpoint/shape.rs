@@ -4,6 +4,7 @@ use super::parsed;
 use super::sizes::TableSize;
 use crate::ddl::ast::Kind;
 use crate::dml::{Clauses, Name, SessionUse, Verb};
+use crate::plan::side_effect;
 use crate::sql::{self, Dialect, Lexer, Parentheses, Token, TokenKind};
 
 /// Which rows a statement changes.
@@ -31,6 +32,7 @@ pub(super) struct Shape {
     pub(super) may_run_again: bool,
     /// It may give new values to rows that exist.
     pub(super) may_update: bool,
+    pub(super) may_call_function: bool,
     /// Its answer is a result, without a count.
     returns_rows: bool,
 }
@@ -41,11 +43,20 @@ impl Shape {
         let tokens = sql::tokens(short, dialect);
         let returns_rows = tokens.iter().any(|token| token.is_word(short, "RETURNING"));
         let may_update = tokens.iter().any(|token| token.is_any(short, &["UPDATE", "REPLACE"]));
+        let may_call_function = side_effect(short, dialect).is_some();
         let Some(change) = parsed::change(short, dialect) else {
             let is_program = crate::ddl::parse(short, dialect).kind != Kind::Dml;
             let extent = if is_program { Extent::Program } else { Extent::Unknown };
             let changed = Vec::from_iter(loaded_table(short, dialect, &tokens));
-            return Self { verb: None, changed, extent, may_run_again: false, may_update, returns_rows };
+            return Self {
+                verb: None,
+                changed,
+                extent,
+                may_run_again: false,
+                may_update,
+                may_call_function,
+                returns_rows,
+            };
         };
         let extent = match change.verb {
             _ if change.lists => Extent::Listed(listed_rows(text, dialect)),
@@ -54,7 +65,15 @@ impl Shape {
         };
         let session = if change.needs_session { SessionUse::of(short, dialect) } else { SessionUse::default() };
         let may_run_again = session.sets.is_empty() && !session.looks_back;
-        Self { verb: Some(change.verb), changed: change.changed, extent, may_run_again, may_update, returns_rows }
+        Self {
+            verb: Some(change.verb),
+            changed: change.changed,
+            extent,
+            may_run_again,
+            may_update,
+            may_call_function,
+            returns_rows,
+        }
     }
 
     /// The most rows of its own table that it changes, where the server need not be asked for that.

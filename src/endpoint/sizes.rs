@@ -15,6 +15,8 @@ const MAX_AGE: Duration = Duration::from_secs(600);
 /// What decides how large a write set a statement on a table can make. The default is that of an unknown table.
 #[derive(Clone, Debug, Default)]
 pub struct TableSize {
+    /// It is known to be no view.
+    pub(crate) is_table: bool,
     pub(crate) rows: Option<u64>,
     pub(crate) row: RowBytes,
     /// The columns of the primary key, in lower case.
@@ -37,30 +39,35 @@ struct Known {
 
 /// The sizes that were read, as long as they hold.
 #[derive(Default)]
-pub(super) struct Sizes(BTreeMap<TableName, Known>);
+pub(super) struct Sizes {
+    tables: BTreeMap<TableName, Known>,
+    /// By database, until the next statement of the engine.
+    pub(super) unseen_cascades: BTreeMap<String, Vec<TableName>>,
+}
 
 impl Sizes {
     /// `None` if the size must be read.
     pub(super) fn get(&self, table: &TableName) -> Option<&Option<TableSize>> {
-        let known = self.0.get(table)?;
+        let known = self.tables.get(table)?;
         let rows = known.size.as_ref().and_then(|size| size.rows).unwrap_or(0);
         let has_grown = known.inserted_since > rows.max(MIN_CHUNK_ROWS) / 2;
         (!has_grown && known.read_at.elapsed() < MAX_AGE).then_some(&known.size)
     }
 
     pub(super) fn keep(&mut self, table: TableName, size: Option<TableSize>) {
-        self.0.retain(|_, known| known.read_at.elapsed() < MAX_AGE);
-        self.0.insert(table, Known { size, read_at: Instant::now(), inserted_since: 0 });
+        self.tables.retain(|_, known| known.read_at.elapsed() < MAX_AGE);
+        self.tables.insert(table, Known { size, read_at: Instant::now(), inserted_since: 0 });
     }
 
     pub(super) fn note_inserted(&mut self, table: &TableName, rows: u64) {
-        self.0.get_mut(table).into_iter().for_each(|known| known.inserted_since += rows);
+        self.tables.get_mut(table).into_iter().for_each(|known| known.inserted_since += rows);
     }
 
     /// Forgets the tables that a statement of the engine may have changed.
     pub(super) fn forget_named_in(&mut self, sql: &str) {
+        self.unseen_cascades.clear();
         let sql = sql.to_lowercase();
-        self.0.retain(|name, _| !sql.contains(&name.table.to_lowercase()));
+        self.tables.retain(|name, _| !sql.contains(&name.table.to_lowercase()));
     }
 }
 

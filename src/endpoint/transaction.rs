@@ -100,8 +100,7 @@ pub(super) struct Transaction {
     pub(super) uncounted_time: Duration,
     /// It is the endpoint's own, around one statement in autocommit mode.
     pub(super) is_held: bool,
-    /// The node's count of replays from before its first statement that a replay could lose.
-    pub(super) replays: Option<u64>,
+    pub(super) exposure: Option<super::Exposure>,
     /// Why its first statement is about to go to the engine.
     pub(super) occasion: super::Occasion,
     /// How the running statement ends the transaction, if it succeeds. With AND CHAIN or BEGIN, the status does not show an end.
@@ -168,7 +167,7 @@ impl Transaction {
 
     /// Empties the write set, after a rollback that the client's statement outlives.
     pub(super) fn forget_rows(&mut self) {
-        (self.write_set, self.uncounted_time, self.replays) = Default::default();
+        (self.write_set, self.uncounted_time, self.exposure) = Default::default();
     }
 
     /// The stall that a commit now would cause, unless it is announced. From now on it counts as that.

@@ -1,5 +1,6 @@
 //! Counts the rows of a client's transaction, and has the engine announce a commit that stalls the cluster.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::time::Duration;
 
@@ -31,8 +32,10 @@ pub(super) struct Weighed {
     pub(super) is_temporary: bool,
     /// A rollback undoes it. A temporary table may have any engine.
     pub(super) can_be_rolled_back: bool,
-    /// It may update rows that a cascade on another node deletes unseen.
-    pub(super) may_be_lost: bool,
+    /// The tables in which it may update rows that a cascade on another node deletes unseen.
+    pub(super) exposed: Vec<TableName>,
+    /// The databases in which a trigger, a view or a stored program may update further tables for it.
+    pub(super) hidden_writes_in: BTreeSet<String>,
     sent_bytes: u64,
 }
 
@@ -55,8 +58,13 @@ impl Client {
         let is_temporary = self.may_have_temporary_tables && lasting.is_empty() && !shape.changed.is_empty();
         let can_be_rolled_back =
             lasting.iter().filter(|(_, size)| !size.ignores_rollback).count() == shape.changed.len();
-        let may_be_lost = shape.extent == Extent::Program
-            || lasting.iter().any(|(_, size)| size.has_triggers || size.hides_cascades && shape.may_update);
+        let exposed = lasting.iter().filter(|(_, size)| size.hides_cascades && shape.may_update);
+        let exposed = exposed.map(|(name, _)| name.clone()).collect();
+        let passing_on = lasting.iter().filter(|(_, size)| size.has_triggers || !size.is_table);
+        let mut hidden_writes_in = BTreeSet::from_iter(passing_on.map(|(name, _)| name.database.clone()));
+        if shape.changed.is_empty() || shape.may_call_function {
+            hidden_writes_in.insert(home.unwrap_or(&current).to_owned());
+        }
         let (table, size) = lasting.into_iter().max_by_key(|(_, size)| size.row.bytes(1)).unzip();
         Ok(Weighed {
             shape,
@@ -64,7 +72,8 @@ impl Client {
             size: size.unwrap_or_default(),
             is_temporary,
             can_be_rolled_back,
-            may_be_lost,
+            exposed,
+            hidden_writes_in,
             sent_bytes: sent_bytes as u64,
         })
     }

@@ -62,7 +62,7 @@ impl Client {
             writes,
             settles: if of_rows { Vec::new() } else { self.transaction.early_commits.clone() },
             commits: if of_rows { Vec::new() } else { self.announcements.take_for_schema_change() },
-            replays: if of_rows { None } else { self.transaction.replays },
+            exposure: if of_rows { None } else { self.transaction.exposure.clone() },
             expects_rollback: !self.backend.lock().await.status().autocommit,
             occasion,
             sql,

@@ -86,8 +86,12 @@ impl Client {
             return self.backend.lock().await.forward(&message.payload, Kind::Results).await.map(Some);
         }
         if !found.may_change_rows() {
+            let may_be_lost = self.may_lose_commit(text, &found).await?;
             self.announce_query(text, &found).await;
             self.track_session_effects(text, &found);
+            if may_be_lost {
+                return self.backend.lock().await.forward(&message.payload, Kind::Results).await.map(Some);
+            }
             return Ok(None);
         }
         let is_known = is_exact && values.is_some() && database == Some(self.database().await?);

@@ -71,7 +71,12 @@ impl Client {
                 return self.relay_statement(&message).await;
             }
         }
+        let mut may_be_lost = false;
+        for (part, asked) in parts.iter().filter(|_| !has_file) {
+            may_be_lost |= self.may_lose_commit(part.text, asked).await?;
+        }
         let passes = !looks_back
+            && !may_be_lost
             && !suspect
             && !is_recorded
             && !hides_an_end
@@ -176,7 +181,7 @@ impl Client {
         let may_repeat = self.handling(part.is_utf8(), 0).await == Handling::Repeat;
         if may_repeat && asked == Intent::Call && replaced.is_none() && self.shared.throwaway.is_none() {
             self.announce_unreadable().await;
-            self.note_replays().await;
+            self.note_exposure_of_program().await?;
             let reply = self.run_change(part.text, true, number).await?;
             self.track_session_effects(part.text, &asked);
             return Ok(reply);
@@ -201,6 +206,8 @@ impl Client {
                 .run_row_change(Sent { text, asked: &runs, shape, home, is_utf8, command: &command }, number)
                 .await;
         }
+        // An earlier statement of the same request may have ended the transaction for which this was noted.
+        self.may_lose_commit(text, &runs).await?;
         self.announce_query(text, &runs).await;
         if asked == Intent::Lock {
             self.fence_before_lock(part.text).await?;

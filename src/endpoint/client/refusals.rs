@@ -76,7 +76,7 @@ impl Client {
             writes: Vec::new(),
             settles: Vec::new(),
             commits: Vec::new(),
-            replays: None,
+            exposure: None,
             expects_rollback: true,
             occasion: Default::default(),
             sql,

@@ -224,9 +224,7 @@ impl Client {
 
     /// Sends a statement and counts its rows. A fill, or one that `may_be_large`, does not commit by itself.
     async fn attempt(&mut self, sent: &Sent<'_>, change: &Weighed, may_be_large: bool) -> io::Result<Attempt> {
-        if change.may_be_lost {
-            self.note_replays().await;
-        }
+        self.note_exposure(change).await;
         let mut backend = self.backend.lock().await;
         // BEGIN would give table locks back.
         let is_held = (may_be_large || self.is_running_fill())

@@ -81,8 +81,8 @@ impl Migration<'_> {
             Ok(session) => session,
             Err(refused) => return Ok(refused),
         };
-        if let Some(replays) = change.replays
-            && let Some(objection) = Box::pin(lost_commit::objection(self.connector, endpoint.node(), replays)).await
+        if let Some(exposure) = &change.exposure
+            && let Some(objection) = Box::pin(lost_commit::objection(self.connector, endpoint.node(), exposure)).await
         {
             let in_doubt = |write: &Write| Write { doubt: Some(Doubt::Unconfirmed), ..write.clone() };
             self.record_writes(change.writes.iter().map(in_doubt).collect(), endpoint).await;

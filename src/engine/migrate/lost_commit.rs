@@ -10,7 +10,7 @@
 
 use crate::cluster::{ClusterError, Connector, Session};
 use crate::config::Node;
-use crate::endpoint::Reply;
+use crate::endpoint::{Exposure, Reply};
 use crate::failure::{ExitCode, Failure};
 use crate::server_error;
 use crate::sql::TableName;
@@ -26,41 +26,41 @@ pub(super) async fn replays(connector: &Connector, node: &Node) -> Result<u64, C
         .await
 }
 
-/// The tool's error for a commit that may be lost. `before` is the count of [`replays`] from before its transaction's updates.
-pub(super) async fn objection(connector: &Connector, node: &Node, before: u64) -> Option<Reply> {
-    let look = async {
-        if replays(connector, node).await? == before {
-            return Ok(None);
-        }
-        connector.observe(node, table_under_unseen_cascade).await
+/// The tool's error for a commit that may be lost.
+pub(super) async fn objection(connector: &Connector, node: &Node, exposure: &Exposure) -> Option<Reply> {
+    const MOST_NAMED: usize = 3;
+    let seen = match replays(connector, node).await {
+        Ok(now) if now == exposure.replays => return None,
+        Ok(_) => format!("Node {} has replayed a commit meanwhile.", node.name),
+        Err(error) => format!("It is unknown whether its node has replayed it. {error}"),
     };
-    let cause = match look.await.transpose()? {
-        Ok(table) => {
-            format!("By a server bug, that loses it if a cascade has deleted a row of {table} that it updates.")
-        }
-        Err(error) => format!("It is unknown whether that has lost it: {error}"),
-    };
+    let mut tables = Vec::from_iter(exposure.tables.iter().take(MOST_NAMED).map(ToString::to_string));
+    tables.extend((exposure.tables.len() > MOST_NAMED).then(|| "another table".to_owned()));
     let message = format!(
-        "This commit may be lost, with all rows of its transaction. Node {} may have replayed it after a conflict. {cause} Look at \
-         the rows, and start the tool again.",
-        node.name
+        "This commit may be lost, with all rows of its transaction. {seen} By a server bug, a replay loses a transaction that updates a \
+         row of {} which a cascade has deleted. Look at the rows, and start the tool again.",
+        tables.join(" or ")
     );
-    let failure = Failure::new(ExitCode::Unknown, message);
-    Some(Reply::own_error(server_error::ERROR_DURING_COMMIT, "HY000", failure))
+    Some(Reply::own_error(server_error::ERROR_DURING_COMMIT, "HY000", Failure::new(ExitCode::Unknown, message)))
 }
 
-/// This opens all tables of the node, so it is asked only after a replay.
-async fn table_under_unseen_cascade(session: &mut Session) -> Result<Option<TableName>, ClusterError> {
-    const CHILDREN: &str = "SELECT DISTINCT constraint_schema, table_name FROM information_schema.referential_constraints \
-                            WHERE delete_rule = 'CASCADE'";
-    let key = format!(
-        "SELECT 1 FROM information_schema.columns WHERE table_schema = ? AND table_name = ? AND {IS_UNCERTIFIED_KEY}"
+pub(super) async fn tables_under_unseen_cascades(
+    connector: &Connector,
+    node: &Node,
+    database: &str,
+) -> Result<Vec<TableName>, ClusterError> {
+    const CHILDREN: &str = "SELECT DISTINCT table_name FROM information_schema.referential_constraints \
+                            WHERE constraint_schema = ? AND delete_rule = 'CASCADE'";
+    let keyed = format!(
+        "SELECT DISTINCT table_name FROM information_schema.columns WHERE table_schema = ? AND {IS_UNCERTIFIED_KEY}"
     );
-    for child in session.query(CHILDREN).await?.iter() {
-        let table = TableName::new(child.get::<String>(0)?, child.get::<String>(1)?);
-        if !session.query_with(&key, (&table.database, &table.table)).await?.is_empty() {
-            return Ok(Some(table));
+    let look = async |session: &mut Session| {
+        let mut names: Vec<String> = session.query_with(CHILDREN, (database,)).await?.column()?;
+        if !names.is_empty() {
+            let keyed: Vec<String> = session.query_with(&keyed, (database,)).await?.column()?;
+            names.retain(|name| keyed.contains(name));
         }
-    }
-    Ok(None)
+        Ok(names.into_iter().map(|name| TableName::new(database, name)).collect())
+    };
+    connector.observe(node, look).await
 }

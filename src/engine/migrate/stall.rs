@@ -38,8 +38,14 @@ impl Migration<'_> {
             Weighing::Replays(client) => {
                 let _ = client.send(lost_commit::replays(self.connector, endpoint.node()).await.unwrap_or(0));
             }
-            Weighing::Committed { replays, answer } => {
-                let objection = lost_commit::objection(self.connector, endpoint.node(), replays).await;
+            Weighing::UnseenCascades(database, client) => {
+                match lost_commit::tables_under_unseen_cascades(self.connector, endpoint.node(), &database).await {
+                    Ok(tables) => drop(client.send(tables)),
+                    Err(error) => tracing::warn!("The foreign keys of {database} could not be read: {error}"),
+                }
+            }
+            Weighing::Committed(exposure, answer) => {
+                let objection = lost_commit::objection(self.connector, endpoint.node(), &exposure).await;
                 let _ = answer.send(objection.unwrap_or_else(Reply::done));
             }
             Weighing::Stall(stall, client) => {
@@ -130,6 +136,7 @@ pub(super) async fn size_of(connector: &Connector, node: &Node, table: &TableNam
         }
         let seen = tables(session, Tables::Named(std::slice::from_ref(table))).await?;
         Ok(Some(seen.tables.values().next().map_or_else(TableSize::default, |facts| TableSize {
+            is_table: true,
             rows: Amount::of(facts).map(|amount| amount.rows as u64),
             row: RowBytes::of([facts]),
             key,

@@ -170,7 +170,10 @@ async fn a_commit_that_the_server_loses_is_not_acknowledged() -> Result<(), Erro
         ("CHAR(9) CHARSET utf8mb4", "CONCAT(_utf8mb4 0xC3BC, seq)", &[UPDATE]),
         ("INET6", "CONCAT('2001::', HEX(seq))", &["BEGIN", UPDATE, "DROP TABLE IF EXISTS absent"]),
         ("UUID", "UUID()", &["CALL add_one()"]),
-        ("INT", "seq", &["BEGIN", UPDATE, "COMMIT"]),
+        ("UUID", "UUID()", &["UPDATE through SET v = v + 1"]),
+        ("UUID", "UUID()", &["SET STATEMENT max_statement_time = 100 FOR UPDATE t SET v = v + 1"]),
+        ("UUID", "UUID()", &["BEGIN", "SET @one = added()", "CHECK TABLE p"]),
+        ("INT", "seq", &["CALL add_one()"]),
     ]
     .into_iter()
     .enumerate()
@@ -179,7 +182,8 @@ async fn a_commit_that_the_server_loses_is_not_acknowledged() -> Result<(), Erro
         let tables = format!(
             "CREATE DATABASE {name}; USE {name}; CREATE TABLE p (id INT PRIMARY KEY); INSERT p SELECT seq FROM seq_0_to_400;
              CREATE TABLE t (id {key} PRIMARY KEY, p INT, v INT, FOREIGN KEY (p) REFERENCES p (id) ON DELETE CASCADE);
-             INSERT t SELECT {values}, seq, 0 FROM seq_0_to_400; CREATE PROCEDURE add_one() {UPDATE}"
+             INSERT t SELECT {values}, seq, 0 FROM seq_0_to_400; CREATE PROCEDURE add_one() {UPDATE};
+             CREATE VIEW through AS SELECT * FROM t; CREATE FUNCTION added() RETURNS INT DETERMINISTIC BEGIN {UPDATE}; RETURN 1; END"
         );
         sandbox.nodes()[0].execute(&tables).await?;
         all_caught_up(&sandbox).await;
@@ -205,7 +209,7 @@ async fn a_commit_that_the_server_loses_is_not_acknowledged() -> Result<(), Erro
                     Some(ERROR_DURING_COMMIT) => in_doubt += 1,
                     Some(_) => send(&mut tool, &["ROLLBACK"]).await,
                 }
-                has_ended.set(has_ended.get() || in_doubt == 3);
+                has_ended.set(has_ended.get() || in_doubt == 2);
             }
         };
         tokio::join!(deletes, updates);

@@ -242,7 +242,15 @@ impl<'a> Front<'a> {
             }
             tokio::time::sleep(Duration::from_millis(250)).await;
         }
-        assert_eq!(self.configuration().await, expected);
+        let now = self.configuration().await;
+        let only_in =
+            |these: &[String], those: &[String]| Vec::from_iter(these.iter().filter(|it| !those.contains(it)).cloned());
+        assert!(
+            now == expected,
+            "It has {:#?}\nin the place of {:#?}",
+            only_in(&now, expected),
+            only_in(expected, &now)
+        );
     }
 
     /// A DBA takes n1 or n2 out of rotation, or puts it back.
