@@ -5,6 +5,8 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
 use galera_schema::sandbox::{Error, Options, Sandbox, Scoped};
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 use serde_json::{Value, json};
 
 use crate::folders::assert_says;
@@ -77,6 +79,14 @@ impl MaxScale {
         let has_looked = |servers: Value| servers.to_string().contains("Synced");
         until("MaxScale has seen the nodes", async || rest(self.admin, "GET", "servers", None).is_ok_and(has_looked))
             .await;
+    }
+
+    /// As its service manager ends it.
+    pub fn stop(&mut self) {
+        if let Some(mut child) = self.child.take() {
+            kill(Pid::from_raw(child.id().cast_signed()), Signal::SIGTERM).unwrap();
+            child.wait().unwrap();
+        }
     }
 
     /// As a crash ends it.

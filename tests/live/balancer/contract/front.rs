@@ -365,8 +365,13 @@ impl<'a> Front<'a> {
         self.let_monitors_look().await;
     }
 
-    /// The next start after a run. HAProxy is reloaded instead, because only that stores its state.
+    /// An orderly restart, at which HAProxy and MaxScale store their state. ProxySQL stores nothing then.
     pub async fn restart(&mut self) {
+        for program in &mut self.programs {
+            if let Program::MaxScale(maxscale) = program {
+                maxscale.stop();
+            }
+        }
         match self.kind {
             Kind::Haproxy => self.store_state("").await,
             _ => self.crash().await,
