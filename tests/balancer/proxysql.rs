@@ -651,6 +651,10 @@ async fn the_readers_of_the_next_writer_leave_first_and_nothing_of_that_lasts() 
     assert!(first_load.contains("30,2,OFFLINE_SOFT") && first_load.contains("10,3,ONLINE,300"), "{first_load}");
     server.three_checks().await;
     assert_eq!(tables(&server), before);
+    // The monitor has taken the mark away, so the drain itself must set it.
+    fleet.drain(&saved).await.unwrap();
+    let last_load = State::show(server.state().loads.last().unwrap());
+    assert!(last_load.contains("30,2,OFFLINE_SOFT") && last_load.contains("10,2,ONLINE,200"), "{last_load}");
 }
 
 #[tokio::test]

@@ -22,6 +22,13 @@ impl Tables {
         });
         reader_rows.collect()
     }
+
+    /// `rows`, in which the heirs of `node` get no new reads. The drain's own LOAD needs that too: a check may have come just before it.
+    pub(super) fn with_heirs_released(&self, node: Server<'_>, rows: Vec<ServerRow>) -> Vec<ServerRow> {
+        let leaving = self.reader_rows_of_heirs(node);
+        let is_leaving = |row: &ServerRow| leaving.iter().any(|it| it.key() == row.key());
+        rows.into_iter().map(|row| if is_leaving(&row) { row.with_status("OFFLINE_SOFT") } else { row }).collect()
+    }
 }
 
 impl ProxySql {
@@ -31,14 +38,9 @@ impl ProxySql {
         self.finish_cut_off_load(&mut admin, found).await?;
         let tables = self.tables(&mut admin).await?;
         let leaving = tables.reader_rows_of_heirs(found.server());
-        let is_leaving =
-            |hostgroup, server: Server<'_>| leaving.iter().any(|row| row.key() == (hostgroup, server.0, server.1));
         if leaving.iter().any(|row| row.is_usable()) {
             self.checked_runtime_for_drain(&mut admin, &tables, found.server()).await?;
-            let mark = |row: ServerRow| {
-                if is_leaving(row.hostgroup, row.server()) { row.with_status("OFFLINE_SOFT") } else { row }
-            };
-            let image = tables.in_force().into_iter().map(mark).collect();
+            let image = tables.with_heirs_released(found.server(), tables.in_force());
             let load = Load { before: tables.memory.clone(), image, after: tables.memory.clone() };
             match self.publish(&mut admin, found, &load).await {
                 // Somebody has edited the table at this moment. Without the mark a session may come, so the caller must look again.
@@ -47,7 +49,10 @@ impl ProxySql {
             }
         }
         let pool = self.pool(&mut admin).await?;
-        let sessions = pool.iter().filter(|row| is_leaving(row.hostgroup, row.server())).map(|row| row.used).sum();
+        let there = pool
+            .iter()
+            .filter(|it| leaving.iter().any(|row| (row.hostgroup, row.server()) == (it.hostgroup, it.server())));
+        let sessions = there.map(|it| it.used).sum();
         admin.close().await;
         Ok(sessions)
     }

@@ -170,7 +170,7 @@ impl Tables {
         node: Server<'_>,
         ours: impl Fn(u32) -> bool,
     ) -> Result<Vec<ServerRow>, String> {
-        let mut image = self.with_drain_marks(self.in_force(), node, ours);
+        let mut image = self.with_drain_marks(self.with_heirs_released(node, self.in_force()), node, ours);
         for group in self.groups_of(node) {
             promote_backup_writer(group, node, self, &mut image)?;
         }

@@ -59,7 +59,7 @@ impl Ledger {
         let (mut requests, mut children) = (0, 0);
         for client in self.clients {
             let tally = client.await.unwrap();
-            assert_eq!(tally.errors, [""; 0]);
+            assert_eq!(tally.errors, [""; 0], "of {} requests", tally.requests);
             assert!(tally.requests > 0, "a client has sent nothing");
             (requests, children) = (requests + tally.requests, children + tally.children);
         }
