@@ -196,13 +196,14 @@ impl Tables {
     /// At its next check the monitor must still find a backup that reads.
     fn check_a_backup_reads(&self, node: Server<'_>, image: &[ServerRow]) -> Result<(), String> {
         for group in self.groups_of(node).filter(|group| group.backups_read) {
-            let usable = |hostgroup: u32| image.iter().any(|row| row.hostgroup == hostgroup && row.is_usable());
+            let is_other_reader =
+                |row: &ServerRow| row.hostgroup == group.reader && row.server() != node && row.is_usable();
             let able: BTreeSet<Server<'_>> = image
                 .iter()
                 .filter(|row| group.has(row.hostgroup) && self.would_serve(row))
                 .map(ServerRow::server)
                 .collect();
-            if usable(group.reader) && able.len() <= group.max_writers {
+            if self.runtime.iter().any(is_other_reader) && able.len() <= group.max_writers {
                 return Err(format!(
                     "Without {}:{} there would be no reader in host group {} (writer_is_also_reader=2, max_writers={}); it is not \
                      drained.",
