@@ -1,4 +1,4 @@
-//! A stand-in for ProxySQL 2.7: its admin port, its three floors of configuration and its Galera monitor.
+//! A stand-in for ProxySQL 3.0: its admin port, its three floors of configuration and its Galera monitor.
 //!
 //! It behaves as was measured on a real one, traps included: one statement a packet and the rest dropped without a
 //! word, no prepared statements, no reset, every error 1045, no rollback, LOAD publishes the whole memory table, and
@@ -292,7 +292,7 @@ impl State {
         }
         match sql.split_whitespace().next() {
             Some("BEGIN" | "ROLLBACK" | "COMMIT") => Answer::Ok(0, String::new()),
-            Some("SET") => Answer::Ok(0, "ERROR: Unknown global variable: 'nosuch'.".into()),
+            Some("SET") => sqlite("ERROR: Unknown global variable: 'nosuch'.".into()),
             Some("SELECT" | "select" | "SHOW") => self.select(sql),
             Some("CREATE") => {
                 let (name, text) = sql.trim_start_matches("CREATE TABLE ").split_once(" AS SELECT '").unwrap();
