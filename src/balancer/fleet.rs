@@ -85,6 +85,14 @@ impl FleetSaved {
         (!whole.balancers.is_empty()).then_some(whole)
     }
 
+    /// A sentence on each thing that the drain changes besides the node's own state.
+    pub(crate) fn describe_other_changes(&self) -> impl Iterator<Item = String> {
+        self.balancers.iter().filter_map(|(label, state)| match state {
+            SavedState::Maxscale(found) => found.describe_move(label),
+            _ => None,
+        })
+    }
+
     /// Whether a balancer only lets go of the node when it is desynced. Its drain then includes `wsrep_desync=ON`.
     pub fn drains_by_desync(&self) -> bool {
         self.balancers.values().any(|state| matches!(state, SavedState::Kubernetes(found) if found.by_desync))

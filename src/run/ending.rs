@@ -187,8 +187,8 @@ fn left_behind(plan: &RunPlan, state: &State) -> Vec<String> {
     }
     if state.nodes.iter().any(|node| node.stands_in) {
         left.push(
-            "A standby may still have clients of the writer, and read_only switched off for them. `schema resume` moves them \
-             back."
+            "A standby may still have clients of the writer, and read_only switched off if it had that. `schema resume` moves \
+             them back."
                 .to_owned(),
         );
     }

@@ -105,7 +105,11 @@ async fn a_drained_server_does_not_become_the_master() {
 #[tokio::test]
 async fn an_unknown_layout_is_refused_for_every_node_with_its_setting() {
     type Layout = fn(&mut State);
-    let layouts: [(Layout, Option<&str>); 9] = [
+    let layouts: [(Layout, Option<&str>); 13] = [
+        (|it| it.is_monitor_stopped = true, Some("maxctrl start monitor galera")),
+        (|it| it.service_setting = Some(("disable_sescmd_history", true.into())), Some("disable_sescmd_history=false")),
+        (|it| it.service_setting = Some(("transaction_replay_max_size", 10.into())), Some("max_size=1048576")),
+        (|it| it.service_setting = Some(("transaction_replay_max_size", (1 << 30).into())), None),
         (|it| it.loses_transactions = true, Some("maxctrl alter service rw transaction_replay=true")),
         (|it| it.shared = Some(Arc::default()), Some("config_sync_cluster=galera")),
         (|it| it.servers[1..].iter_mut().for_each(|it| it.priority = -1), Some("none can take its role")),
@@ -306,4 +310,25 @@ async fn only_a_maintenance_that_a_crash_has_brought_back_is_the_runs_own() {
     fleet.admit(&saved).await.unwrap();
     maxscale.state().servers[1].maintenance = true;
     assert!(!fleet.is_shut_again(&saved).await.unwrap());
+    // That is a DBA's, and stays so over a restart.
+    fleet
+        .watch(
+            &drain(&Fleet::open(&[settings(maxscale.kind("mariadb", None))], &nodes(), 1).unwrap(), "n3")
+                .await
+                .unwrap(),
+        )
+        .await
+        .unwrap();
+    maxscale.state().write_journal();
+    maxscale.state().crash();
+    assert!(!fleet.is_shut_again(&saved).await.unwrap());
+}
+
+#[tokio::test]
+async fn a_server_of_another_cluster_is_no_node_that_is_away() {
+    for (is_monitored, expected) in [(true, 1), (false, 0)] {
+        let maxscale = StandIn::start();
+        maxscale.state().down_server = Some(is_monitored);
+        assert_eq!(fleet(maxscale.kind("mariadb", None)).check().await.unwrap()[0].down.len(), expected);
+    }
 }

@@ -42,6 +42,11 @@ pub struct State {
     /// The servers as the monitor has last stored them, for the next start.
     pub journal: Vec<Server>,
     pub starts: u64,
+    pub is_monitor_stopped: bool,
+    /// A further parameter of the service `rw`.
+    pub service_setting: Option<(&'static str, Value)>,
+    /// There is a server `old` that is down, and whether the nodes' monitor has it.
+    pub down_server: Option<bool>,
     /// The token that is valid, in the place of `t0ken`.
     pub token: Option<&'static str>,
     pub log: Vec<String>,
@@ -217,7 +222,10 @@ impl State {
         match (verb, path) {
             ("GET", "/v1/servers") => {
                 let master = self.master;
-                let servers: Vec<Value> = self.servers.iter_mut().map(|server| server.json(master)).collect();
+                let mut servers: Vec<Value> = self.servers.iter_mut().map(|server| server.json(master)).collect();
+                let down =
+                    json!({ "id": "old", "attributes": { "state": "Down", "statistics": { "connections": 0 } } });
+                servers.extend(self.down_server.map(|_| down));
                 if self.servers.iter().any(|it| it.name == master && it.maintenance) {
                     self.choose(true);
                 }
@@ -235,15 +243,18 @@ impl State {
                     "use_priority": self.use_priority,
                     "disable_master_failback": self.disable_master_failback,
                 });
+                let mut servers = self.related("");
+                servers.extend((self.down_server == Some(true)).then(|| json!({ "id": "old" })));
+                let state = if self.is_monitor_stopped { "Stopped" } else { "Running" };
                 let monitor = json!({
                     "id": "galera", "type": "monitors",
-                    "attributes": { "module": "galeramon", "parameters": parameters },
-                    "relationships": { "servers": { "data": self.related("") } },
+                    "attributes": { "module": "galeramon", "state": state, "parameters": parameters },
+                    "relationships": { "servers": { "data": servers } },
                 });
                 (200, json!({ "data": [monitor] }).to_string())
             }
             ("GET", "/v1/services") => {
-                let service = json!({
+                let mut service = json!({
                     "id": "rw", "type": "services",
                     "attributes": {
                         "router": if self.routes_connections { "readconnroute" } else { "readwritesplit" },
@@ -251,6 +262,9 @@ impl State {
                     },
                     "relationships": { "servers": { "data": self.related(self.outsider) } },
                 });
+                if let Some((name, value)) = self.service_setting.clone() {
+                    service["attributes"]["parameters"][name] = value;
+                }
                 let reports = json!({
                     "id": "reports", "type": "services",
                     "attributes": { "router": "readconnroute", "parameters": { "router_options": "synced" } },

@@ -2,7 +2,7 @@
 //!
 //! A layout is known if a real MaxScale has passed `tests/live/balancer/contract/` on it.
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::Server;
 use crate::balancer::{Donors, Service, UnknownLayout};
@@ -42,6 +42,38 @@ pub(super) fn is_master(server: &Value) -> bool {
 
 fn needs_master(service: &Value) -> bool {
     router(service) == "readwritesplit" || parameter(service, "router_options") == "master"
+}
+
+/// A setting with which readwritesplit could not carry a session over to the next master. A version that lacks one has no such limit.
+fn unknown_replay(service: &Value) -> Option<UnknownLayout> {
+    const ENDS_SESSIONS: &str = "sessions hang or end";
+    /// The default of `transaction_replay_max_size`.
+    const REPLAYED_BYTES: u64 = 1 << 20;
+    let replayed_bytes = parameter(service, "transaction_replay_max_size").as_u64().unwrap_or(0).max(REPLAYED_BYTES);
+    let needed = [
+        ("transaction_replay", json!(true), "open transactions fail"),
+        ("transaction_replay_max_size", json!(replayed_bytes), "open transactions fail"),
+        (
+            "transaction_replay_checksum",
+            json!("full"),
+            "a transaction can commit with another id than its client was given",
+        ),
+        ("disable_sescmd_history", json!(false), ENDS_SESSIONS),
+        ("prune_sescmd_history", json!(true), ENDS_SESSIONS),
+        ("strict_multi_stmt", json!(false), ENDS_SESSIONS),
+        ("strict_sp_calls", json!(false), ENDS_SESSIONS),
+    ];
+    let differs = |(name, value, _): &(&str, Value, &str)| ![&Value::Null, value].contains(&parameter(service, name));
+    let (name, value, harm) = needed.into_iter().find(differs)?;
+    let text = |value: &Value| value.to_string().replace('"', "");
+    let (found, service) = (text(parameter(service, name)), id(service));
+    Some(UnknownLayout::new(
+        format!("The service {service} has {name}={found}, so {harm} when the master changes."),
+        format!(
+            "For sessions that begin afterwards, this prevents it: maxctrl alter service {service} {name}={}",
+            text(&value)
+        ),
+    ))
 }
 
 impl Layout {
@@ -122,6 +154,10 @@ impl Layout {
             let setting = format!("No monitor with module=galeramon watches the server {server}.");
             return Some(UnknownLayout::new(setting, "Let a galeramon watch all nodes."));
         };
+        if monitor["attributes"]["state"] == "Stopped" {
+            let setting = format!("The monitor {} is stopped, so it sees no drain and chooses no master.", id(monitor));
+            return Some(UnknownLayout::new(setting, format!("Start it: maxctrl start monitor {}", id(monitor))));
+        }
         if parameter(monitor, "root_node_as_master") == true {
             return Some(UnknownLayout::new(
                 format!(
@@ -161,27 +197,7 @@ impl Layout {
             return Some(UnknownLayout::new(setting, USE_READWRITESPLIT));
         }
         Some(match (router(service), parameter(service, "router_options").as_str().unwrap_or("running")) {
-            ("readwritesplit", _) if parameter(service, "transaction_replay") == true => {
-                let checksum = parameter(service, "transaction_replay_checksum").as_str().filter(|it| *it != "full")?;
-                UnknownLayout::new(
-                    format!(
-                        "The service {name} has transaction_replay_checksum={checksum}. When the master changes, an open transaction can \
-                         then commit with another id than its client was given."
-                    ),
-                    format!(
-                        "For sessions that begin afterwards, this prevents it: maxctrl alter service {name} transaction_replay_checksum=full"
-                    ),
-                )
-            }
-            // RWSplitSession::trx_target_still_valid
-            ("readwritesplit", _) => UnknownLayout::new(
-                format!(
-                    "The service {name} has transaction_replay=false, so open transactions fail when the master changes."
-                ),
-                format!(
-                    "For sessions that begin afterwards, this prevents it: maxctrl alter service {name} transaction_replay=true"
-                ),
-            ),
+            ("readwritesplit", _) => return unknown_replay(service),
             ("readconnroute", "synced" | "running") => return None,
             // RCRSession::connection_is_valid
             ("readconnroute", role) => UnknownLayout::new(

@@ -56,9 +56,15 @@ impl MaxScale {
     }
 
     pub(super) fn note_open_servers(&self, layout: &Layout) {
-        let open = layout.servers.iter().filter_map(Server::read).filter(|server| !server.blocks_new_sessions());
-        let mut seen = self.seen_open.lock().unwrap_or_else(PoisonError::into_inner);
-        seen.extend(open.map(|server| (server.name, started_at(layout))));
+        let (mut seen, start) = (self.seen_open.lock().unwrap_or_else(PoisonError::into_inner), started_at(layout));
+        for server in layout.servers.iter().filter_map(Server::read) {
+            if !server.blocks_new_sessions() {
+                seen.insert(server.name, start.clone());
+            } else if seen.get(&server.name) == Some(&start) {
+                // No restart has closed it, so a restart does not make that state the run's own.
+                seen.remove(&server.name);
+            }
+        }
     }
 
     /// Whether a returned server has been closed ever since MaxScale's last start.

@@ -45,7 +45,7 @@ pub(super) struct MaxScale {
     timeout: Duration,
     /// The servers whose drain this process has begun, and which it has not put into maintenance.
     only_drained: Mutex<BTreeSet<String>>,
-    /// By server: when the MaxScale had started that was last seen to have it open.
+    /// By server: when the MaxScale had started that has it open. One that somebody has closed since is missing.
     seen_open: Mutex<BTreeMap<String, String>>,
 }
 
@@ -62,6 +62,14 @@ pub struct BeforeDrain {
     /// The server was empty, and has gone into maintenance.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     shut: bool,
+}
+
+impl BeforeDrain {
+    /// A sentence on the settings that the move of the master changes, if the server was the master.
+    pub(super) fn describe_move(&self, label: &str) -> Option<String> {
+        let commands = self.master.as_ref()?.undo_commands(&self.server).join("; ");
+        Some(format!("{label} may keep the settings that moved its master. By hand: {commands}"))
+    }
 }
 
 /// One server, as MaxScale shows it.
@@ -210,8 +218,13 @@ impl MaxScale {
         let node_of =
             |server: &str| self.servers.iter().find(|(_, name)| *name == server).map(|(node, _)| node.clone());
         let services = layout.describe_services(|server| node_of(server).unwrap_or_else(|| format!("server {server}")));
-        let down =
-            servers.iter().filter(|it| it.has_state("Down") && self.servers.values().all(|name| *name != it.name));
+        // MaxScale may serve further clusters.
+        let is_beside_nodes = |server: &Server| {
+            let monitor_of = |name: &str| layout.monitor_of(name).map(layout::id);
+            node_of(&server.name).is_none()
+                && self.servers.values().any(|node| monitor_of(node) == monitor_of(&server.name))
+        };
+        let down = servers.iter().filter(|it| it.has_state("Down") && is_beside_nodes(it));
         let down = down.map(|it| DownServer { name: it.name.clone(), is_unused: false }).collect();
         Ok(View {
             balancer: self.label.clone(),
@@ -260,7 +273,11 @@ impl MaxScale {
     }
 
     async fn server(&self, found: &BeforeDrain) -> Result<Server, Error> {
-        self.servers().await?.into_iter().find(|server| server.name == found.server).ok_or_else(|| {
+        self.server_among(self.servers().await?, found)
+    }
+
+    fn server_among(&self, servers: Vec<Server>, found: &BeforeDrain) -> Result<Server, Error> {
+        servers.into_iter().find(|server| server.name == found.server).ok_or_else(|| {
             self.error(Trouble::Settings, format!("MaxScale has no server `{}` any more.", found.server))
         })
     }
@@ -317,7 +334,9 @@ impl MaxScale {
     }
 
     async fn read_sessions(&self, found: &BeforeDrain) -> Result<Watch, Error> {
-        let server = self.server(found).await?;
+        let layout = self.layout().await?;
+        self.note_open_servers(&layout);
+        let server = self.server_among(self.read_servers(&layout.servers)?, found)?;
         let mut notes = Vec::new();
         if server.pooled > 0 {
             notes.push(format!(
@@ -342,8 +361,9 @@ impl MaxScale {
         }
         let Some(choice) = &found.master else { return state };
         let Err(error) = self.restore_choice(server, choice).await else { return state };
-        let commands = choice.undo_commands(server).join("; ");
-        Err(state.err().unwrap_or(error).left(format!("{label} keeps the settings that moved its master: {commands}")))
+        let mut error = state.err().unwrap_or(error);
+        error.left.extend(found.describe_move(label));
+        Err(error)
     }
 
     async fn why_not_back(&self, found: &BeforeDrain) -> Result<Option<String>, Error> {

@@ -1,8 +1,8 @@
 //! A connection to ProxySQL's admin port.
 //!
 //! It speaks MySQL's protocol with SQLite behind it, and it is full of traps: no prepared statements, no transactions
-//! (ROLLBACK answers OK and rolls nothing back), only the first of several statements is run, `SET nosuch=1` answers OK
-//! with an error in the info text, and every error has the number 1045. So: text only, one statement a packet, no
+//! (ROLLBACK answers OK and rolls nothing back), only the first of several statements is run, version 2 answers
+//! `SET nosuch=1` with OK, and every error has the number 1045. So: text only, one statement a packet, no
 //! pool, no reset, and nothing is believed that was not read back.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -48,7 +48,10 @@ fn without_layout(tables: &Tables) -> Vec<ServerRow> {
             None if tables.moved.contains(&row.hostgroup) => tables.moved.first().copied().unwrap_or(row.hostgroup),
             None => row.hostgroup,
         };
-        heaviest.insert((hostgroup, row.server()), ServerRow { hostgroup, ..row.as_saved() });
+        // The mark of an heir lasts until the monitor's next check.
+        let is_heirs = tables.group(row.hostgroup).is_some_and(|it| it.backups_read && it.reader == row.hostgroup);
+        let saved = if is_heirs && row.status == "OFFLINE_SOFT" { row.with_status("ONLINE") } else { row.as_saved() };
+        heaviest.insert((hostgroup, row.server()), ServerRow { hostgroup, ..saved });
     }
     heaviest.into_values().collect()
 }

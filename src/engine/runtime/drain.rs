@@ -69,12 +69,12 @@ pub(crate) async fn drain(run: &ActiveRun<'_>, saved: &FleetSaved, policy: &Poli
     let node = &saved.node;
     Box::pin(read_only::check_drain(&run.connector, &run.fleet, node)).await?;
     Box::pin(run.fleet.prepare_drain(node)).await?;
-    let mut wait = Wait::new(
-        format!("the readers to leave the node that writes in the place of {node}"),
-        policy.drain_timeout,
-        stop,
-    );
+    let what = format!("the readers to leave the node that writes in the place of {node}");
+    let (mut wait, mut is_reported) = (Wait::new(what, policy.drain_timeout, stop).announced(), false);
     while Box::pin(run.fleet.release_heirs(saved)).await? > 0 {
+        if !std::mem::replace(&mut is_reported, true) {
+            run.connector.report_wait(format!("the readers leave the node that writes in the place of {node}"));
+        }
         wait.pause(HEIR_INTERVAL)
             .await
             .map_err(|why| Error::new(Trouble::Stayed, format!("node {node}"), why.to_string()))?;

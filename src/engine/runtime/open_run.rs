@@ -11,6 +11,7 @@ use super::hang::find_hang;
 use super::signals::Stop;
 use super::upgrade_record::UpgradeRecord;
 use super::wait::Wait;
+use crate::balancer::FleetSaved;
 use crate::cluster::journal::{ENCLOSING_RUN_FIELD, Journal, JournalEntry, RunRow};
 use crate::cluster::lease::{DEAD_AFTER, LeaseRow};
 use crate::cluster::{ClusterError, Connector};
@@ -191,11 +192,14 @@ async fn load_run_details(journal: &mut Journal, run: RunRow, life: Life) -> Res
     let recorded = plan.as_ref().and_then(|plan| recorded_state(plan, last.as_ref()));
     let lease = if life == Life::Alive { journal.lease_of(&run.id).await.ok() } else { None };
     let (waits, fences) = lease.map(|lease| (lease.waits, lease.fences)).unwrap_or_default();
-    let left = match plan.as_ref().filter(|plan| life != Life::Alive && plan.statements.iter().any(may_leave_something))
-    {
-        Some(plan) => Box::pin(describe_leftovers(journal, &run.id, plan)).await,
-        None => Vec::new(),
-    };
+    let mut left =
+        match plan.as_ref().filter(|plan| life != Life::Alive && plan.statements.iter().any(may_leave_something)) {
+            Some(plan) => Box::pin(describe_leftovers(journal, &run.id, plan)).await,
+            None => Vec::new(),
+        };
+    if let Some(last) = last.as_ref().filter(|_| life != Life::Alive) {
+        left.extend(saved_in_balancers(last).iter().flat_map(FleetSaved::describe_other_changes));
+    }
     Ok(OpenRun {
         waits,
         fences,
@@ -213,6 +217,12 @@ async fn load_run_details(journal: &mut Journal, run: RunRow, life: Life) -> Res
         started: run.started,
         last_step: last.map(|entry| entry.step),
     })
+}
+
+/// What `apply` or `balancer check` has recorded for the nodes that are out of rotation.
+fn saved_in_balancers(last: &JournalEntry) -> Vec<FleetSaved> {
+    let of_apply = last.body["rotation"].as_object().into_iter().flat_map(|nodes| nodes.values());
+    of_apply.chain([&last.body["saved"]]).filter_map(|saved| FleetSaved::deserialize(saved).ok()).collect()
 }
 
 fn may_leave_something(statement: &PlannedStatement) -> bool {

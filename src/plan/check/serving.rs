@@ -31,7 +31,10 @@ fn inspect_read_only(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
     }
     let Some(writer) = input.plan.writer.as_ref().filter(|_| input.uses_rsu()) else { return };
     if let Some(standby) = &writer.read_only_standby {
-        let saw = format!("Writes go to node {standby} while {} changes, and read_only is ON there.", writer.node);
+        let saw = format!(
+            "Writes go to node {standby} while {} changes, and read_only is ON there. If a balancer then takes it from the readers, transactions that read there fail.",
+            writer.node
+        );
         let question =
             Question::new(Risk::ReadOnlyLifted, &Subject::named(&[standby]), saw).safer("Set it to OFF there.");
         notes.findings.extend(Finding::unless_answered(CHECK.name, input.plan, question).map(|it| it.on(standby)));

@@ -165,6 +165,8 @@ async fn the_advice_for_an_unknown_layout_lets_the_roll_run() -> Result<(), Erro
             &format!("{SPLIT}\ntransaction_replay_checksum=result_only"),
             "transaction_replay_checksum=result_only",
         ),
+        ("", "", &format!("{SPLIT}\ndisable_sescmd_history=true"), "disable_sescmd_history=true"),
+        ("", "", &format!("{SPLIT}\ntransaction_replay_max_size=10"), "transaction_replay_max_size=10,"),
         ("", "", &narrow, "could become the master"),
     ] {
         let mut both = [(); 2].map(|()| MaxScale::new(&sandbox, core, monitor, service));

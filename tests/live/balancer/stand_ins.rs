@@ -113,6 +113,11 @@ async fn maxscales_master_moves_only_with_an_answer() -> Result<(), Error> {
     run.let_go();
     let (code, reason) = run.end_with_reason();
     assert!(code == 6 && reason.contains("session-state-lost") && !has_moved(), "{reason}");
+    let mut run = Running::in_step(&config, &["resume", ANSWER]);
+    assert!(run.until("drained", 1));
+    run.child.kill().unwrap();
+    run.end();
+    assert_says(&schema_with(&config, &["status"]), &["use_priority=false", "priority=0"]);
     schema_with(&config, &["resume", ANSWER]).expect_code(0);
     assert!(has_moved());
 
