@@ -76,7 +76,7 @@ impl Fleet {
     /// # Errors
     /// When a service that worked with the drained node has no server or no writer now. The node is needed there.
     pub async fn check_services_go_on(&self) -> Result<(), Error> {
-        retry!(LOOKS_AT_A_LOSS, LOOK_INTERVAL, self.look_at_services().await, Err(_))
+        retry!(LOOKS_AT_A_LOSS, LOOK_INTERVAL, self.look_at_services().await, Err(Error { .. }))
     }
 
     async fn look_at_services(&self) -> Result<(), Error> {
