@@ -4,7 +4,7 @@
 //! | rule | the kind reports | it is kept by |
 //! |---|---|---|
 //! | A node is drained only on a layout that is known. | [`Balancer::unknown_layout`] | [`Fleet::check_layouts`] |
-//! | No service loses its last server. | [`View::services`] | [`check_services_can_spare`] |
+//! | No service loses its last server. | [`View::services`] | [`View::check_services_can_spare`] |
 //! | No service loses its server or its writer during a drain. | the same | [`Fleet::check_services_go_on`] |
 //! | A node that changes its role loses no session. | [`Balancer::release_heir`] | [`Fleet::release_heirs`] |
 //! | Nor does the donor of a restart, unless the user agrees. | [`View::donors`] | `upgrade/checks.rs` |
@@ -25,12 +25,15 @@ use crate::retry::{Backoff, retry};
 const LOOKS_AT_A_LOSS: u32 = 7;
 const LOOK_INTERVAL: Backoff = Backoff::Steady(500);
 
-/// Refuses the drain of a service's last server. `has_standby`: a node gives up its `read_only` before that drain.
-pub(super) fn check_services_can_spare(view: &View, node: &str, has_standby: bool) -> Result<(), Error> {
-    let rests_on_node = |service: &&Service| service.serving == [node] && !(has_standby && service.follows_read_only);
-    let Some(service) = view.services.iter().find(rests_on_node) else { return Ok(()) };
-    let text = format!("{node} is the last server of {} that takes sessions; it is not drained.", service.name);
-    Err(Error::new(Trouble::Refused, &view.balancer, text).hint(format!("Give {} another server.", service.name)))
+impl View {
+    /// Refuses the drain of a service's last server. `has_standby`: a node gives up its `read_only` before that drain.
+    pub(super) fn check_services_can_spare(&self, node: &str, has_standby: bool) -> Result<(), Error> {
+        let rests_on_node =
+            |service: &&Service| service.serving == [node] && !(has_standby && service.follows_read_only);
+        let Some(service) = self.services.iter().find(rests_on_node) else { return Ok(()) };
+        let text = format!("{node} is the last server of {} that takes sessions; it is not drained.", service.name);
+        Err(Error::new(Trouble::Refused, &self.balancer, text).hint(format!("Give {} another server.", service.name)))
+    }
 }
 
 impl Fleet {
@@ -65,7 +68,7 @@ impl Fleet {
         let mut working = Vec::new();
         for (label, view) in self.observe_with_retries().await {
             let view = view?;
-            check_services_can_spare(&view, node, false)?;
+            view.check_services_can_spare(node, false)?;
             let of_node = view.services.into_iter().filter(|it| it.serving.iter().any(|name| name == node));
             working.extend(of_node.filter(|it| it.lack().is_none()).map(|it| (label.clone(), it.name)));
         }

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::contract::check_services_can_spare;
 use super::{
     Absence, Balancer, Client, Error, Hazards, Kept, Pending, Route, SavedState, Traffic, Trouble, View, Watch,
 };
@@ -413,7 +412,7 @@ impl Fleet {
         for balancer in &self.balancers {
             let state = retry_while_unreachable(|| balancer.remember_with_standby(node, standby)).await?;
             let view = retry_while_unreachable(|| balancer.observe_settled()).await?;
-            check_services_can_spare(&view, node, standby.is_some())?;
+            view.check_services_can_spare(node, standby.is_some())?;
             balancers.insert(balancer.label().to_owned(), state);
         }
         Ok(FleetSaved { node: node.to_owned(), balancers, had_read_only: false })
