@@ -79,7 +79,10 @@ pub(crate) async fn restored_since(journal: &mut Journal, run: &RunRow) -> Resul
                 && leaves.iter().all(|left| now.fingerprint(&left.table).as_ref() != Some(&left.definition))
         };
         let mut excused = tables_of(begun.iter().copied().filter(|it| !is_unfinished(it)));
-        excused.extend(begun.iter().flat_map(|it| it.shadow_tables()).flat_map(|it| &it.children).map(lower));
+        // A copy counts as applied from its swap on, but alters its table and the children until it is tidied up.
+        let untidy = if state.method.copy().is_there() { plan.statements_of(state.pass) } else { Vec::new() };
+        let copies = begun.iter().chain(&untidy).flat_map(|it| it.shadow_tables());
+        excused.extend(copies.flat_map(|it| it.children.iter().chain([&it.table])).map(lower));
         tables.extend(tables_of(done.iter().copied()).intersection(&redefined).cloned());
         tables.retain(|it| !excused.contains(it));
 

@@ -57,7 +57,16 @@ async fn a_kill_at_every_step_is_resumed() -> Result<(), Error> {
     let (wire, steps) = (Tripwire::before(&sandbox).await, NewSteps::default());
     let mut end = wire.run(&apply("st_kills", WIDEN), each_step(&steps)).await;
     while let End::Killed(_) = end {
-        end = wire.run(&["resume"], each_step(&steps)).await;
+        // A table's time of creation has whole seconds. A late ALTER makes it later than the run's last entry, as a restore does.
+        let mut is_due = each_step(&steps);
+        let late = move |step: &Step| {
+            let kills = is_due(step);
+            if kills && step.sql.contains("ALTER TABLE") {
+                std::thread::sleep(std::time::Duration::from_millis(1_100));
+            }
+            kills
+        };
+        end = wire.run(&["resume"], late).await;
     }
     assert!(matches!(end, End::Exit(0)) && steps.count() > 25, "{end:?} after {} kills", steps.count());
     assert_is(&sandbox, "st_kills", &after).await;
